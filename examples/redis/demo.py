@@ -3,6 +3,7 @@
 import signal
 import subprocess
 import sys
+from collections.abc import Callable
 from pathlib import Path
 
 from servers import HoldfastCluster, RedisWithReplica, Servers, find_redis
@@ -52,13 +53,7 @@ def play(servers: Servers) -> tuple[int, bool]:
     return holders, first.finish() == RELEASED
 
 
-def main(holdfast: str) -> int:
-    redis_server = find_redis()
-    if redis_server is None:
-        print(
-            "demo: there is no redis-server: install it first (Debian: apt-get install redis-server)", file=sys.stderr
-        )
-        return 69
+def main(holdfast: str, redis_server: str) -> int:
     print("Redis with a replica and a Sentinel:", flush=True)
     with RedisWithReplica() as pair:
         pair.start(redis_server)
@@ -73,11 +68,22 @@ def main(holdfast: str) -> int:
     return 0 if passed else 1
 
 
-if __name__ == "__main__":
+def run(demo: Callable[[str, str], int]) -> None:
+    """Calls `demo` with the programs of Holdfast and Redis, and exits with its result."""
+    redis_server = find_redis()
+    if redis_server is None:
+        print(
+            "demo: there is no redis-server: install it first (Debian: apt-get install redis-server)", file=sys.stderr
+        )
+        sys.exit(69)
     # Exiting unwinds the stack, which stops the servers.
     for ending in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):
         signal.signal(ending, lambda number, _: sys.exit(128 + number))
     try:
-        sys.exit(main(str(Path(sys.argv[1]).resolve())))
+        sys.exit(demo(str(Path(sys.argv[1]).resolve()), redis_server))
     except (TimeoutError, ChildProcessError) as error:
         sys.exit(f"FAILED: {error}")
+
+
+if __name__ == "__main__":
+    run(main)

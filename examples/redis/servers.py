@@ -106,6 +106,19 @@ class Servers(ExitStack):
         self.nodes[node].send_signal(signal.SIGCONT)
 
 
+class SingleRedis(Servers):
+    """One Redis without persistence."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        (self.address,) = free_addresses(1)
+
+    def start(self, program: str, *flags: object) -> None:
+        host, port = self.address
+        self.nodes[self.address] = self.spawn("redis", program, "--bind", host, "--port", port, "--save", "", *flags)
+        eventually("Redis", lambda: "Ready to accept" in (self.folder / "redis.log").read_text())
+
+
 class RedisWithReplica(Servers):
     """A primary that fsyncs every write, its replica, and a Sentinel."""
 
@@ -139,20 +152,20 @@ class RedisWithReplica(Servers):
 class HoldfastCluster(Servers):
     """Three nodes."""
 
-    def start(self, program: str) -> None:
+    def start(self, program: str, *flags: str) -> None:
         addresses = free_addresses(12)
-        clients, peers, ports, self.sentinels = (addresses[first::4] for first in range(4))
+        self.http, peers, ports, self.sentinels = (addresses[first::4] for first in range(4))
         members = ",".join(f"{number}={peer}" for number, peer in enumerate(peers, 1))
         for index, port in enumerate(ports):
             options = {
                 "node-id": index + 1,
                 "data-dir": f"data-{index + 1}",
                 "initial-cluster": members,
-                "listen": clients[index],
+                "listen": self.http[index],
                 "peer-listen": peers[index],
                 "redis-listen": port,
                 "sentinel-listen": self.sentinels[index],
             }
             arguments = [f"--{name}={value}" for name, value in options.items()]
-            self.nodes[port] = self.spawn(f"node-{index + 1}", program, "serve", *arguments)
-        eventually("all nodes", lambda: all(port.ask("SET", "ready", "yes", "PX", 1) for port in ports))
+            self.nodes[port] = self.spawn(f"node-{index + 1}", program, "serve", *arguments, *flags)
+        eventually("all nodes", lambda: all(port.ask("EXISTS", "ready") == 0 for port in ports))

@@ -23,6 +23,6 @@ pub use crate::client::{Client, encode_segment};
 pub use crate::cluster::{Cluster, ClusterView, Setup};
 pub use crate::node::Node;
 pub use crate::ports::{Addresses, LoopbackHost};
-pub use crate::redis::{RedisConnection, RedisReply};
+pub use crate::redis::{Frame, RedisConnection, RedisReply};
 pub use crate::retrying_client::RetryingClient;
 pub use crate::signal::Signal;

@@ -29,6 +29,26 @@ pub enum RedisReply {
     Closed,
 }
 
+/// A reply with its exact type: its marker, and its text or its elements.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Frame {
+    /// Bytes that are no UTF-8 are escaped. Each null has the marker `_`.
+    Text(char, String),
+    /// An array, a set, a map or a push.
+    Nested(char, Vec<Frame>),
+}
+
+impl From<Frame> for RedisReply {
+    fn from(frame: Frame) -> Self {
+        match frame {
+            Frame::Text('-', line) => Self::Error(line),
+            Frame::Text('_', _) => Self::Nil,
+            Frame::Text(_, text) => Self::Text(text),
+            Frame::Nested(marker, parts) => Self::Parts(marker, parts.into_iter().map(Self::from).collect()),
+        }
+    }
+}
+
 impl RedisConnection {
     /// Connects.
     ///
@@ -85,41 +105,52 @@ impl RedisConnection {
         let _ = self.0.shutdown().await;
     }
 
+    /// Sends commands with any parts in one write, and reads nothing.
+    pub async fn send_parts(&mut self, commands: &[Vec<String>]) {
+        self.write(&commands.iter().flat_map(|parts| encode(parts)).collect::<Vec<_>>()).await;
+    }
+
     /// Reads the next reply.
+    pub async fn reply(&mut self) -> RedisReply {
+        self.frame().await.map_or(RedisReply::Closed, RedisReply::from)
+    }
+
+    /// Reads the next reply with its exact type. None if the connection is closed.
     ///
     /// # Panics
     /// If none comes within [`PATIENCE`], or it is malformed.
-    pub async fn reply(&mut self) -> RedisReply {
-        tokio::time::timeout(PATIENCE, self.read())
-            .await
-            .expect("a reply comes")
-            .unwrap_or(RedisReply::Closed)
+    pub async fn frame(&mut self) -> Option<Frame> {
+        tokio::time::timeout(PATIENCE, self.read()).await.expect("a reply comes")
     }
 
-    async fn read(&mut self) -> Option<RedisReply> {
+    async fn read(&mut self) -> Option<Frame> {
         let mut line = Vec::new();
         self.0.read_until(b'\n', &mut line).await.ok()?;
         let (marker, text) = line.strip_suffix(b"\r\n")?.split_first()?;
-        let text = String::from_utf8_lossy(text).into_owned();
-        Some(match (char::from(*marker), text.parse::<usize>()) {
-            ('+' | ':' | ',', _) => RedisReply::Text(text),
-            ('-', _) => RedisReply::Error(text),
-            ('_', _) | ('$' | '*', Err(_)) => RedisReply::Nil,
+        let marker = char::from(*marker);
+        let text = text_of(text);
+        Some(match (marker, text.parse::<usize>()) {
+            ('+' | '-' | ':' | ',' | '_' | '#' | '(', _) => Frame::Text(marker, text),
+            ('$' | '*', Err(_)) => Frame::Text('_', format!("{marker}{text}")),
             ('$' | '=', Ok(len)) => {
                 let mut bytes = vec![0; len + 2];
                 self.0.read_exact(&mut bytes).await.ok()?;
-                RedisReply::Text(String::from_utf8_lossy(&bytes[..len]).into_owned())
+                Frame::Text(marker, text_of(&bytes[..len]))
             }
-            (marker @ ('*' | '~' | '>' | '%'), Ok(len)) => {
+            ('*' | '~' | '>' | '%', Ok(len)) => {
                 let mut parts = Vec::new();
                 for _ in 0..if marker == '%' { 2 * len } else { len } {
                     parts.push(Box::pin(self.read()).await?);
                 }
-                RedisReply::Parts(marker, parts)
+                Frame::Nested(marker, parts)
             }
-            (marker, _) => panic!("no reply begins with {marker}{text}"),
+            _ => panic!("no reply begins with {marker}{text}"),
         })
     }
+}
+
+fn text_of(bytes: &[u8]) -> String {
+    str::from_utf8(bytes).map_or_else(|_| bytes.escape_ascii().to_string(), str::to_owned)
 }
 
 fn encode(parts: &[impl AsRef<[u8]>]) -> Vec<u8> {

@@ -102,7 +102,7 @@ class Holdfast(Machines):
         relay.kill()
         self.freeze(machine)
         other = next(port for port in self.ports if port != machine)
-        eventually("another leader", lambda: other.ask("SET", "ready", "yes", "PX", 1))
+        eventually("another leader", lambda: other.ask("EXISTS", "no such key") == 0)
         self.thaw(machine)
 
 

@@ -10,6 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from clusters import Holdfast, Redis
+from moves import Move
 from servers import Address, RedisWithReplica, find_redis
 
 BINARY = os.environ.get("HOLDFAST_BINARY")
@@ -67,6 +68,15 @@ def machines():
     with Holdfast(BINARY, "--election-timeout=1s") if BINARY else Redis() as machines:
         machines.start()
         yield machines
+
+
+@pytest.fixture
+def move():
+    """The test starts it."""
+    if not BINARY:
+        pytest.skip("Redis differs here")
+    with Move() as move:
+        yield move
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""`scripts/demo redis`."""
+"""`scripts/demo redis` and `scripts/demo move`."""
 
 import os
 import subprocess
@@ -25,3 +25,11 @@ def test_the_demo_shows_two_holders_with_redis_and_one_with_holdfast(tmp_path):
     ]
     assert lines[-1] == "PASSED: holders at once: 2 with Redis, 1 with Holdfast"
     assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.holdfast_only
+def test_the_demo_of_the_move_passes():
+    command = [HERE / "../../scripts/demo", "move", "--binary", os.environ["HOLDFAST_BINARY"]]
+    done = subprocess.run(command, capture_output=True, text=True)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert done.stdout.splitlines()[-1].startswith("PASSED")

@@ -37,6 +37,7 @@ def test_the_first_example_prints_what_the_page_shows(nodes):
     assert shell(commands) == [line for line in lines if not line.startswith("$ ")]
 
 
+@pytest.mark.holdfast_only
 def test_the_script_of_the_invoice_job_draws_a_fence_only_with_the_lock(nodes, keep):
     script = block("csharp").split('"""')[1]
     first, second = (
@@ -44,12 +45,13 @@ def test_the_script_of_the_invoice_job_draws_a_fence_only_with_the_lock(nodes, k
     )
 
     def take(job):
-        return job.redis.eval(script, ["invoice-job", "invoice-job:fence"], job.token)
+        return job.redis.eval(script, ["invoice-job"], job.token)
 
-    assert [take(first), take(second)] == [1, 0]
+    fence = take(first)
+    assert take(second) == 0 < fence
     assert first.extend()
     first.release()
-    assert take(second) == 2
+    assert take(second) > fence
     assert not first.extend()
 
 

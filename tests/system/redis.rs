@@ -10,12 +10,14 @@ mod fences;
 mod limits;
 mod oracle;
 mod pubsub;
+mod real_redis;
 mod rights;
 mod scripts;
 mod sentinel;
 mod shutdown;
 mod transactions;
 mod twins;
+mod upstream;
 
 use holdfast_tests::{Cluster, Node, PATIENCE, RedisConnection, RedisReply, Setup, eventually};
 

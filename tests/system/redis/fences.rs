@@ -3,7 +3,7 @@
 use holdfast_tests::{Attempt, Setup};
 
 use super::{ask_until_served, start};
-use crate::storage::backups::{back_up, json_output, restore_node};
+use crate::storage::backups::{back_up, error_of, json_output, list_of, restore_node, run};
 
 const TAKE: &str = "return redis.call('set', KEYS[1], 't', 'NX') and redis.call('holdfast.fence', KEYS[1])";
 
@@ -37,4 +37,25 @@ async fn a_restore_takes_no_fence_back() {
     let mut redis = new.node(1).redis().await;
     assert_eq!(ask_until_served(&mut redis, "GET job").await, "nil");
     assert!(redis.call(&["EVAL", TAKE, "1", "job"]).await.number() > last);
+}
+
+#[tokio::test]
+async fn a_restore_warns_of_counters() {
+    let old = start(1).await;
+    old.node(1).redis().await.pipeline(&["INCR job:fence", "SET held t NX PX 60000"]).await;
+    let file = old.folder().join("backup");
+    json_output(&back_up(old.client(1).url(), &file));
+    let new = Setup::nodes(1).make();
+    let folder = new.node(1).data_dir().to_str().unwrap();
+    let args = [
+        "restore",
+        file.to_str().unwrap(),
+        "--node-id=1",
+        "--data-dir",
+        folder,
+        "--initial-cluster",
+        &list_of(&new),
+    ];
+    let warning = error_of(&run(&args));
+    assert!(warning.contains("job:fence") && !warning.contains("held"), "{warning}");
 }

@@ -4,24 +4,41 @@ mod blocking;
 mod commands;
 mod comparison;
 mod scripts;
-mod wire;
 
-use std::net::TcpStream;
+use std::net::SocketAddr;
 
 use holdfast_tests::Setup;
 
-use self::comparison::Comparison;
-use self::wire::{Connection, RedisServer};
+use self::comparison::{Comparison, Connection};
+use super::ask_until_served;
+use super::real_redis::RealRedis;
 
 /// Runs `compare` with three connections to each side. Holdfast's second one goes to another node.
 async fn with_both_sides(protocol: &'static str, compare: fn(&mut Comparison)) {
-    let Some(redis) = RedisServer::start().await else { return };
     let cluster = Setup::nodes(3).with_redis().start().await;
     let leader = cluster.leader().await;
-    let ours = [leader, cluster.others(leader)[0], leader]
-        .map(|id| Connection::over_tcp(TcpStream::connect(cluster.node(id).redis_addr()).unwrap()));
-    let theirs = [redis.connect(), redis.connect(), redis.connect()];
-    tokio::task::spawn_blocking(move || compare(&mut Comparison::new(ours, theirs, protocol))).await.unwrap();
+    let ours = [leader, cluster.others(leader)[0], leader].map(|id| cluster.node(id).redis_addr());
+    compare_with_redis(ours, protocol, compare).await;
+}
+
+async fn compare_with_redis(ours: [SocketAddr; 3], protocol: &'static str, compare: fn(&mut Comparison)) {
+    let Some(redis) = RealRedis::start().await else { return };
+    let theirs = [redis.address; 3];
+    let run = move || {
+        compare(&mut Comparison::new(ours.map(Connection::open), theirs.map(Connection::open), protocol))
+    };
+    tokio::task::spawn_blocking(run).await.unwrap();
+}
+
+#[tokio::test]
+async fn forwarded_commands_get_the_answers_of_redis() {
+    for protocol in ["2", "3"] {
+        let Some(old) = RealRedis::start().await else { return };
+        let cluster = old.behind_a_node().start().await;
+        ask_until_served(&mut cluster.node(1).redis().await, "GET ready").await;
+        let compare = |comparison: &mut Comparison| (80..85).for_each(|seed| comparison.play(seed));
+        compare_with_redis([cluster.node(1).redis_addr(); 3], protocol, compare).await;
+    }
 }
 
 #[tokio::test]

@@ -27,7 +27,7 @@ async fn secured(policy: &str) -> Secured {
 }
 
 /// The CA's folder has no certificate to show.
-async fn with_certificate(secured: &Secured, name: &str) -> RedisConnection {
+pub(super) async fn with_certificate(secured: &Secured, name: &str) -> RedisConnection {
     connect(tls_config(secured, name), secured.cluster.node(1).redis_addr()).await.unwrap()
 }
 

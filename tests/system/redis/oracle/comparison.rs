@@ -1,15 +1,17 @@
 //! Sends the same commands to both sides, and compares replies and keys.
 
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::time::Instant;
 
 use holdfast_tests::PATIENCE;
+use holdfast_tests::{Frame, RedisConnection};
 use rand::RngExt;
+use tokio::runtime::Handle;
 
 use super::blocking::WAITS;
 use super::commands::{Generator, KEYS};
 use super::scripts::{PROBES, random_eval};
-use super::wire::{Connection, Frame};
 
 const STEPS_PER_SEED: usize = 100;
 /// How far the two sides may be apart in what is left of a TTL. Different deadlines are a day apart.
@@ -186,4 +188,26 @@ fn are_equal(ours: &Frame, theirs: &Frame, tolerance: u64) -> bool {
 fn without_unknown_command(text: &str) -> String {
     let Some((before, rest)) = text.split_once("from script: ") else { return text.to_owned() };
     format!("{before}from script{}", rest.splitn(3, '\'').last().unwrap())
+}
+
+/// A connection for a thread that may block.
+pub(super) struct Connection(RedisConnection);
+
+impl Connection {
+    pub(super) fn open(address: SocketAddr) -> Self {
+        Self(Handle::current().block_on(RedisConnection::open(address)))
+    }
+
+    fn pipeline(&mut self, commands: &[Vec<String>]) -> Vec<Frame> {
+        self.send(commands);
+        commands.iter().map(|_| self.read()).collect()
+    }
+
+    fn send(&mut self, commands: &[Vec<String>]) {
+        Handle::current().block_on(self.0.send_parts(commands));
+    }
+
+    fn read(&mut self) -> Frame {
+        Handle::current().block_on(self.0.frame()).expect("the connection stays open")
+    }
 }

@@ -110,6 +110,10 @@ const ROUTES: &[(&str, &str, Class)] = &[
     ("PUT /v1/access", "[]", Admin),
     ("GET /v1/prefixes", "", Known),
     ("PUT /v1/prefixes", "[]", Admin),
+    ("GET /v1/redis/status", "", Admin),
+    ("POST /v1/redis/take-over", "[]", Admin),
+    ("POST /v1/redis/hand-back", "[]", Admin),
+    ("DELETE /v1/redis/traffic", "", Admin),
 ];
 
 /// Asserts that the caller gets past the check on exactly these routes, and the status `refusal` on all others.

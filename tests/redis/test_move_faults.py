@@ -1,0 +1,143 @@
+"""Real workers go through deploy, take-over and hand-back, while nodes and the old Redis fail."""
+
+import signal
+
+import pytest
+import redis
+import redis_lock
+
+from fenced_workers import TTL_S, Findings, RedisPyLock, Workers
+from libraries.drivers import Java
+from locks import Settings
+from moves import OLD_REDIS
+from servers import eventually
+
+
+class PythonRedisLock(RedisPyLock):
+    def __init__(self, address):
+        super().__init__(address)
+        self.lock = redis_lock.Lock(self.client, "stock", expire=TTL_S)
+
+    def take(self):
+        return self.lock.acquire(timeout=2)
+
+    def fence(self):
+        return self.client.incr("lock:stock:fence")
+
+    def release(self):
+        try:
+            self.lock.release()
+        except redis_lock.NotAcquired:
+            return False
+        return True
+
+
+class Redisson(Java):
+    def __init__(self, address):
+        super().__init__("redisson/fenced", Settings([address], "lock:orders", TTL_S))
+
+    def take(self):
+        return self.wait()
+
+    def fence(self):
+        return self.step("fence")
+
+    def release(self):
+        try:
+            super().release()
+        except redis.RedisError as error:
+            if "IllegalMonitorState" in str(error):
+                return False
+            raise
+        return True
+
+
+def deployed(move, keep):
+    """Three workers of each library begin at the old Redis, and get the address of one node each."""
+    teams = [keep(Workers(lock, [move.old.address] * 3)) for lock in (RedisPyLock, PythonRedisLock, Redisson)]
+    for worker, port in enumerate(move.ports):
+        go_on(teams)
+        for team in teams:
+            team.deploy(worker, port)
+    return teams
+
+
+def go_on(teams):
+    for team in teams:
+        team.wait_for_holds(6)
+
+
+def test_the_workers_have_two_holders_if_only_the_address_changes(move):
+    move.old.start(OLD_REDIS)
+    move.restart(move.ports)
+    move.wait_until_served()
+    for lock in (RedisPyLock, PythonRedisLock, Redisson):
+        with Workers(lock, [move.old.address, move.ports[0]]) as team:
+            eventually("two holders", lambda: team.check().overlaps and team.check().falling_fences)
+
+
+@pytest.mark.parametrize("fault", [None, "kill", "freeze", "lose_quorum"])
+def test_the_workers_never_have_two_holders_during_the_move(move, keep, threads, fault):
+    teams = deployed(move.start(), keep)
+    take_over = "take-over", "--match=lock*", "--match=redisson*", "--observe=0s" if fault else "--observe=1s"
+    for command in (take_over, ("hand-back",)):
+        leader = move.leader_index()
+        machine, others = move.ports[leader], [index for index in range(3) if index != leader]
+        first_try = threads.submit(move.run, "redis", *command, via=others)
+        if fault:
+            getattr(move, fault)(machine)
+        assert first_try.result().returncode == 0 or fault, first_try.result().stderr
+        move.does("redis", *command, via=others)
+        if fault == "freeze":
+            move.signal(machine, signal.SIGCONT)
+        go_on(teams)
+        if fault in ("kill", "lose_quorum"):
+            move.restart([machine], move.flag)
+        move.wait_until_served()
+        go_on(teams)
+    assert [team.check() for team in teams] == [Findings()] * 3
+
+
+def test_a_frozen_node_passes_on_no_success_after_the_take_over(move, threads):
+    move.start()
+    popped = threads.submit(move.client(move.ports[2]).blpop, "lock:permits", 0)
+    eventually("the blocked client", lambda: move.old.address.ask("INFO")["blocked_clients"])
+    move.freeze(move.ports[2])
+    move.take_over(via=[0, 1])
+    move.old.address.ask("LPUSH", "lock:permits", "stale")
+    move.signal(move.ports[2], signal.SIGCONT)
+    with pytest.raises(redis.ResponseError, match="the outcome is unknown"):
+        popped.result(60)
+
+
+@pytest.mark.parametrize(
+    "command", [("take-over", "--match=lock*", "--observe=0s"), ("hand-back",)], ids=lambda it: it[0]
+)
+def test_a_pause_ends_by_itself_and_its_frozen_node_overwrites_nothing_later(move, threads, command):
+    move.start().client(move.old.address).mset({f"lock:{number}": 0 for number in range(10_000)})
+    if command == ("hand-back",):
+        move.take_over()
+    first_try = threads.submit(move.run, "redis", *command, via=[0])
+    eventually("the pause", lambda: move.store(1) in ("taking_over", "handing_back") or first_try.done())
+    move.freeze(move.ports[0])
+    counters = [f"lock:{number}" for number in range(0, 10_000, 500)]
+    eventually("the end of the pause", lambda: move.ports[1].ask("GET", "lock:0"))
+    move.does("redis", *command, via=[1, 2])
+    move.client(move.ports[1]).mset(dict.fromkeys(counters, 1))
+    move.signal(move.ports[0], signal.SIGCONT)
+    first_try.result()
+    eventually("the end of the first try", lambda: move.status(via=[0])["progress"] is None)
+    assert set(move.ports[0].ask("MGET", *counters)) == {"1"}
+
+
+def test_a_dead_redis_stops_a_switch_and_its_restart_is_followed(move):
+    move.start(old_flags=[])
+    for fence, command in enumerate([("take-over", "--match=lock*", "--observe=0s"), ("hand-back",)], 1):
+        assert move.ports[0].ask("INCR", "lock:fence") == fence
+        move.old.address.ask("SAVE")
+        move.old.kill(move.old.address)
+        assert "cannot use the old Redis" in move.run("redis", *command).stderr
+        move.old.start(OLD_REDIS)
+        move.wait_until_served()
+        assert move.does("redis", *command)["keys"] == 1
+    assert move.old.address.ask("GET", "lock:fence") == "2"

@@ -1,0 +1,101 @@
+"""A take-over refuses before it harms, and no flag makes two stores grant."""
+
+import pytest
+import redis
+
+from fenced_workers import RedisPyLock, Workers
+from moves import MANAGED, OLD_REDIS, without
+from servers import SingleRedis, eventually
+
+IN_A_BRANCH = "if redis.call('get', KEYS[1]) then redis.call('setbit', KEYS[1], 1, 1) end"
+
+
+def test_what_has_passed_through_stops_the_take_over_until_it_is_forgotten(move):
+    move.start()
+    for command, cause in [
+        (("GET", "cache:page"), "--match 'cache:*'"),
+        (("EVAL", "redis.call('incr', 'fence:' .. KEYS[1])", 1, "lock:a"), '"fence:lock:a"'),
+        (("HMGET", "lock:a", "field"), "the command HMGET"),
+        (("EVAL", IN_A_BRANCH, 1, "lock:a"), "SETBIT in a script"),
+        (("EVAL", "local name = 'strlen' redis.call(name, KEYS[1])", 1, "lock:a"), "STRLEN in a script"),
+        (("EVAL", f"return #'{'x' * 20_000}'", 0), "the limit is 16384"),
+        (("DEL", "lock:" + "x" * 600), "512 bytes"),
+    ]:
+        move.ports[2].ask(*command)
+        assert cause in move.refusal()
+        move.does("redis", "forget")
+    move.take_over("--dry-run", "--observe=0s")
+    with pytest.raises(redis.ResponseError):
+        move.ports[2].ask("SET", "lock:a", "x" * 70_000)
+    assert "65536 bytes" in move.refusal()
+
+
+def test_keys_that_cannot_move_stop_the_take_over(move):
+    move.start("--redis-max-memory=256KiB", old_flags=["--databases", 20])
+    for db, command, cause in [
+        (0, ("XADD", "lock:a", "*", "a", 1), "stream"),
+        (0, ("SET", "lock:a", "x" * 70_000), "65536 bytes"),
+        (0, ("RPUSH", "lock:a", *["x" * 1000] * 300), "--redis-max-memory"),
+        (17, ("SET", "lock:a", 1), "database 17"),
+    ]:
+        old = move.client(move.old.address, db=db)
+        old.execute_command(*command)
+        assert cause in move.refusal()
+        assert old.delete("lock:a") == 1
+    move.does("acquire", "lock:native", "--ttl=10m")
+    assert 'over HTTP: "lock:native"' in move.refusal()
+
+
+@pytest.mark.parametrize("old_flags", [MANAGED, without("CLIENT")], ids=["managed", "without tracking"])
+def test_one_worker_with_the_old_address_stops_the_take_over_although_the_others_use_its_keys(move, old_flags):
+    move.start(old_flags=old_flags)
+    with Workers(RedisPyLock, [move.old.address, *move.ports[:2]]) as workers:
+        workers.wait_for_holds(3)
+        assert 'without passing through a node: "lock:invoices' in move.refusal("--dry-run", "--observe=4s")
+        workers.deploy(0, move.ports[2])
+        move.take_over("--observe=1s")
+
+
+def test_a_node_with_another_redis_or_none_serves_nothing(move, keep):
+    move.start().ports[0].ask("SET", "lock:job", "token")
+    other = keep(SingleRedis())
+    other.start(OLD_REDIS)
+    other_flag = f"--redis-upstream=redis://{other.address}"
+    for machines, flags, cause in [
+        (move.ports[2:], [], "has no --redis-upstream"),
+        (move.ports, [other_flag], "reaches a different Redis"),
+    ]:
+        move.restart(machines, *flags)
+        move.wait_for_problem(f"node 3 {cause}")
+        with pytest.raises(redis.BusyLoadingError, match=cause):
+            move.ports[2].ask("SET", "lock:job", "second", "NX")
+        assert move.ports[2].ask("ROLE")[0] == "slave"
+    move.does("redis", "hand-back", "--new-redis")
+    move.wait_until_served()
+
+
+def test_a_cluster_with_keys_forwards_only_after_a_hand_back(move):
+    move.old.start(OLD_REDIS)
+    move.restart(move.ports)
+    eventually("the take", lambda: move.ports[0].ask("SET", "lock:job", "ours"))
+    move.restart(move.ports, move.flag)
+    move.wait_for_problem("does NOT forward")
+    move.wait_until_served()
+    assert move.ports[1].ask("GET", "lock:job") == "ours"
+
+    move.old.address.ask("SET", "lock:job", "theirs")
+    assert "both stores have keys" in move.run("redis", "hand-back").stderr
+    assert move.old.address.ask("GET", "lock:job") == "theirs"
+    move.old.address.ask("DEL", "lock:job")
+    move.hand_back()
+    assert move.old.address.ask("GET", "lock:job") == "ours"
+
+
+def test_redis_cluster_is_refused_by_name(move):
+    # Redis Cluster also listens 10,000 ports higher, which must exist.
+    move.old.address = move.old.address._replace(port=move.old.address.port - 10_000)
+    move.old.start(OLD_REDIS, "--cluster-enabled", "yes")
+    move.restart(move.ports, f"--redis-upstream=redis://{move.old.address}")
+    move.wait_for_problem("Redis Cluster")
+    with pytest.raises(redis.BusyLoadingError):
+        move.ports[0].ask("SET", "lock:job", "token")

@@ -1,0 +1,47 @@
+//! A Redis server of the test's own.
+
+use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use holdfast_tests::{LoopbackHost, Setup};
+use test_support::{PATIENCE, eventually, require};
+
+const PROGRAM: &str = "/opt/holdfast-redis/bin/redis-server";
+
+pub(super) struct RealRedis {
+    pub(super) address: SocketAddr,
+    process: Child,
+}
+
+impl RealRedis {
+    pub(super) async fn start() -> Option<Self> {
+        require(Path::new(PROGRAM).exists(), PROGRAM).then_some(())?;
+        let address = LoopbackHost::choose().reserve(1)[0].client;
+        let mut command = Command::new(PROGRAM);
+        command.args([
+            "--bind",
+            &address.ip().to_string(),
+            "--port",
+            &address.port().to_string(),
+            "--save",
+            "",
+        ]);
+        let server = Self { address, process: command.stdout(Stdio::null()).spawn().unwrap() };
+        eventually(PATIENCE, "Redis listens", async || TcpStream::connect(address).ok()).await;
+        Some(server)
+    }
+
+    /// One node that forwards to this server.
+    pub(super) fn behind_a_node(&self) -> Setup {
+        Setup { args: vec![format!("--redis-upstream=redis://{}", self.address)], ..Setup::nodes(1) }
+            .with_redis()
+    }
+}
+
+impl Drop for RealRedis {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
