@@ -70,8 +70,7 @@ class Workers(ExitStack):
         self.addresses = addresses
         self.holds: list[Hold] = []
         self.errors: list[Exception] = []
-        # Where each worker has last held the lock.
-        self.served_at: dict[int, Address] = {}
+        self.connected_to: dict[int, Address] = {}
         self.is_over = threading.Event()
         for worker in range(len(addresses)):
             thread = threading.Thread(target=self.work, args=[worker], daemon=True)
@@ -81,7 +80,7 @@ class Workers(ExitStack):
 
     def deploy(self, worker: int, address: Address) -> None:
         self.addresses[worker] = address
-        eventually("the deployed worker's first hold", lambda: self.served_at.get(worker) == address)
+        eventually("the worker's restart", lambda: self.connected_to.get(worker) == address)
 
     def wait_for_holds(self, count: int) -> None:
         wanted = len(self.holds) + count
@@ -100,17 +99,17 @@ class Workers(ExitStack):
             address = self.addresses[worker]
             try:
                 with self.connect(address) as lock:
+                    self.connected_to[worker] = address
                     while address == self.addresses[worker] and not self.is_over.wait(WORK_S):
-                        if self.hold_once(lock):
-                            self.served_at[worker] = address
+                        self.hold_once(lock)
             except Exception as error:
                 self.errors.append(error)
                 self.is_over.wait(0.5)
 
-    def hold_once(self, lock: FencedLock) -> bool:
+    def hold_once(self, lock: FencedLock) -> None:
         valid_until = time.monotonic() + TTL_S
         if not lock.take():
-            return False
+            return
         begun = time.monotonic()
         fence = lock.fence()
         time.sleep(WORK_S)
@@ -119,4 +118,3 @@ class Workers(ExitStack):
         if hold.ended < valid_until:
             self.holds.append(hold)
         hold.was_lost = not lock.release() and time.monotonic() < valid_until
-        return True

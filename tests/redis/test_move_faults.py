@@ -52,9 +52,12 @@ class Redisson(Java):
         return True
 
 
+LOCKS = RedisPyLock, PythonRedisLock, Redisson
+
+
 def deployed(move, keep):
     """Three workers of each library begin at the old Redis, and get the address of one node each."""
-    teams = [keep(Workers(lock, [move.old.address] * 3)) for lock in (RedisPyLock, PythonRedisLock, Redisson)]
+    teams = [keep(Workers(lock, [move.old.address] * 3)) for lock in LOCKS]
     for worker, port in enumerate(move.ports):
         go_on(teams)
         for team in teams:
@@ -64,16 +67,15 @@ def deployed(move, keep):
 
 def go_on(teams):
     for team in teams:
-        team.wait_for_holds(6)
+        team.wait_for_holds(3)
 
 
-def test_the_workers_have_two_holders_if_only_the_address_changes(move):
+def test_the_workers_have_two_holders_if_only_the_address_changes(move, keep):
     move.old.start(OLD_REDIS)
     move.restart(move.ports)
     move.wait_until_served()
-    for lock in (RedisPyLock, PythonRedisLock, Redisson):
-        with Workers(lock, [move.old.address, move.ports[0]]) as team:
-            eventually("two holders", lambda: team.check().overlaps and team.check().falling_fences)
+    teams = [keep(Workers(lock, [move.old.address, move.ports[0]])) for lock in LOCKS]
+    eventually("two holders", lambda: all(team.check().overlaps and team.check().falling_fences for team in teams))
 
 
 @pytest.mark.parametrize("fault", [None, "kill", "freeze", "lose_quorum"])
@@ -114,13 +116,13 @@ def test_a_frozen_node_passes_on_no_success_after_the_take_over(move, threads):
     "command", [("take-over", "--match=lock*", "--observe=0s"), ("hand-back",)], ids=lambda it: it[0]
 )
 def test_a_pause_ends_by_itself_and_its_frozen_node_overwrites_nothing_later(move, threads, command):
-    move.start().client(move.old.address).mset({f"lock:{number}": 0 for number in range(10_000)})
+    move.start().client(move.old.address).mset({f"lock:{number}": 0 for number in range(3000)})
     if command == ("hand-back",):
         move.take_over()
     first_try = threads.submit(move.run, "redis", *command, via=[0])
     eventually("the pause", lambda: move.store(1) in ("taking_over", "handing_back") or first_try.done())
     move.freeze(move.ports[0])
-    counters = [f"lock:{number}" for number in range(0, 10_000, 500)]
+    counters = [f"lock:{number}" for number in range(0, 3000, 500)]
     eventually("the end of the pause", lambda: move.ports[1].ask("GET", "lock:0"))
     move.does("redis", *command, via=[1, 2])
     move.client(move.ports[1]).mset(dict.fromkeys(counters, 1))

@@ -24,7 +24,8 @@ use super::state::RedisService;
 /// One commit has at most so many jobs. It takes no further one after this much work or time.
 const MEMBERS_MAX: usize = 512;
 const WORK_MAX: u64 = 2 * LIGHT_WORK;
-const TIME_MAX: Duration = Duration::from_millis(25);
+/// Only slow scripts should meet it. A busy machine needs large commits most.
+const TIME_MAX: Duration = Duration::from_millis(400);
 /// A member waits this long beyond its deadline for the crowd's own verdict.
 const VERDICT_MARGIN: Duration = Duration::from_millis(100);
 

@@ -29,6 +29,8 @@ use crate::redis::upstream::server::{Command, Link, command};
 const NEVER_FORWARDED: [&str; 6] = ["migrate", "sort", "sort_ro", "ssubscribe", "sunsubscribe", "pfdebug"];
 /// StackExchange.Redis reads this key in its handshake.
 const TIE_BREAKER: &[u8] = b"__Booksleeve_TieBreak";
+/// Redisson runs this script on two made-up keys, to find out whether the server is a Redis Cluster.
+const CLUSTER_PROBE: &[u8] = b"redis.call('get', KEYS[1]) redis.call('get', KEYS[2])";
 
 /// A command that the caller may run.
 pub(super) struct Tried<'a> {
@@ -222,6 +224,9 @@ impl<'a> Tried<'a> {
     }
 
     fn learn(&mut self, draft: &Draft, accesses: &Accesses) {
+        if self.request.command.kind == Kind::Script && self.command[1] == CLUSTER_PROBE {
+            return;
+        }
         self.takes = draft.taken().next().is_some();
         self.has_effects |= draft.has_effects();
         for (access, name) in accesses.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
