@@ -17,7 +17,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use clap::ArgMatches;
-use clap::parser::ValueSource;
 use holdfast_client::{
     AcquireError, AlreadyDone, Client, Guard, Leadership, LossReason, Refusal, ReleaseError, Wait, WaitNotice,
 };
@@ -49,7 +48,7 @@ enum Target {
     /// A lock, with further locks and options.
     Lock(ShareArgs, Vec<String>, HoldOptionArgs),
     /// An election, with the candidate's value.
-    Election { value: Value, has_default_timeout: bool },
+    Election(Value),
 }
 
 /// Runs the command while it holds a lock.
@@ -73,10 +72,7 @@ pub(crate) fn lock(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<Exit
 /// Runs the command while it leads.
 pub(crate) fn elect(args: &ElectArgs, matches: Option<&ArgMatches>) -> Result<ExitCode, Failure> {
     let value = api::given(args.value.clone()).map(|text| election::value(&text)).transpose()?;
-    let timeout_source = matches.and_then(|matches| matches.value_source("timeout"));
-    let has_default_timeout = timeout_source == Some(ValueSource::DefaultValue);
-    let target = Target::Election { value: value.unwrap_or_default(), has_default_timeout };
-    match run_under(&target, &args.run, matches)? {
+    match run_under(&Target::Election(value.unwrap_or_default()), &args.run, matches)? {
         Outcome::Ran(code) => Ok(code),
         Outcome::AlreadyDone(done) => Err(Failure::new(BUSY, already_done(&args.run.name, &done))),
     }
@@ -191,13 +187,12 @@ async fn acquire(
             };
             request.acquire_until(stop).await
         }
-        Target::Election { value, has_default_timeout } => {
+        Target::Election(value) => {
             let election = client.election(&args.name).ttl(args.ttl).owner(owner).on_wait(notify);
             let election = match waiting {
                 Wait::No => election.wait(Duration::ZERO),
                 Wait::AtMost(wait) => election.wait(wait),
-                // A standby outlasts an outage at its start, unless the user has said when to give up.
-                Wait::Forever if *has_default_timeout => election,
+                // Like `lock`, it exits after --timeout if it never reaches the cluster. A supervisor restarts it.
                 Wait::Forever => election.retry_for(Duration::ZERO),
             };
             election.campaign_until(value.clone(), stop).await.map(Leadership::into_guard)

@@ -56,27 +56,6 @@ async fn it_waits_as_a_lock_does_and_its_value_may_come_from_the_environment() {
 }
 
 #[tokio::test]
-async fn a_standby_outlasts_an_outage_at_its_start_unless_it_has_a_timeout() {
-    // The outage lasts until the standby has given up its first attempt.
-    let mut first_token = None;
-    let fake = Fake::start(move |seen| {
-        let is_standby = seen.action == "campaign" && seen.body["owner"] == "standby";
-        if is_standby && first_token.get_or_insert_with(|| seen.token().to_owned()) != seen.token() {
-            agree(seen, 60_000)
-        } else if seen.action == "release" {
-            released(0)
-        } else {
-            problem(503, "no_leader")
-        }
-    })
-    .await;
-    let standby = elect(&fake, &["--owner", "standby"], "exit 7").spawn().unwrap();
-    let impatient = run(elect(&fake, &["--timeout", "4s"], "exit 7")).await;
-    assert_eq!(impatient.status.code(), Some(69));
-    assert_eq!(status(standby).await, 7);
-}
-
-#[tokio::test]
 async fn a_signal_ends_the_wait_for_the_lead() {
     let fake = Fake::start(|seen| if seen.action == "campaign" { Reply::Hang } else { released(0) }).await;
     let child = elect(&fake, &[], "exit 1").spawn().unwrap();
