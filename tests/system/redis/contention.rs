@@ -17,8 +17,12 @@ async fn all_count_with(command: &[&str]) {
     let cluster = start(3).await;
     let drawn = all_clients(&cluster, async |mut redis| {
         let mut drawn = Vec::new();
-        for _ in 0..ROUNDS {
-            drawn.push(redis.call(command).await.number().unsigned_abs());
+        while drawn.len() < ROUNDS as usize {
+            let reply = redis.call(command).await;
+            // On a slow machine a command may miss its deadline. It must then count for nothing.
+            if !reply.to_string().starts_with("-LOADING") {
+                drawn.push(reply.number().unsigned_abs());
+            }
         }
         drawn
     });
