@@ -23,6 +23,7 @@ fn documents() -> Vec<PathBuf> {
         "docs/operate",
         "docs/reference",
         "docs/decisions",
+        "docs/tour",
         "monitoring",
         "examples/election",
         "examples/invoices",

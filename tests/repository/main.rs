@@ -11,4 +11,5 @@ mod layers;
 mod links;
 mod registries;
 mod tests_behave;
+mod tour;
 mod versions;
