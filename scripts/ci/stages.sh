@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Runs the stages of scripts/test. A stage NAME is a function stage_NAME.
 # Sourced. Expects LOGS, a folder for output and results, TEST_SKIPS_FILE, and NEEDS, which maps a stage to the stages that must
-# pass before it.
+# pass before it. The stages in SHOWS_OUTPUT print their output while they run.
 
 declare -A SELECTED=()
 
@@ -42,20 +42,29 @@ run_stage() {
   printf '== %-10s starts at %d s\n' "$STAGE" "$start"
   # Bash ignores `set -e` inside a condition, so the stage must not be part of one.
   set +e
-  { time call_stage >"$LOGS/$STAGE.log" 2>&1 </dev/null; } 2>"$LOGS/$STAGE.time"
+  { time call_and_log </dev/null; } 2>"$LOGS/$STAGE.time"
   status=$?
   set -e
   if ((status != 0)); then
     result=FAILED
-    cat "$LOGS/$STAGE.log"
+    [[ -v SHOWS_OUTPUT[$STAGE] ]] || cat "$LOGS/$STAGE.log"
   elif [[ -e $LOGS/$STAGE.skipped ]]; then
     result="SKIPPED: $(<"$LOGS/$STAGE.skipped")"
   else
     touch "$LOGS/$STAGE.passed"
+    [[ ! -e $LOGS/$STAGE.partial ]] || result='passed, with parts SKIPPED'
   fi
   read -r wall user system < <(tail -n 1 "$LOGS/$STAGE.time")
   printf '== %-10s from %4d s, wall %4d s, CPU %4d s, %s\n' "$STAGE" "$start" "$wall" $((user + system)) "$result" |
     tee -a "$LOGS/results"
+}
+
+call_and_log() {
+  if [[ -v SHOWS_OUTPUT[$STAGE] ]]; then
+    call_stage 2>&1 | tee "$LOGS/$STAGE.log"
+  else
+    call_stage >"$LOGS/$STAGE.log" 2>&1
+  fi
 }
 
 call_stage() (
@@ -90,12 +99,16 @@ need() {
   need_that "$missing" test -z "$missing"
 }
 
+# Each part of the current stage needs one of these programs. Without any of them, the whole stage is skipped.
+need_any() { need_that "one of: $*" command -v "$@"; }
+
 need_cargo() { need_that "cargo $1 ($2)" cargo "$1" --version; }
 
 # Whether a program for a part of the current stage is there. If not, that part counts as skipped.
 has() {
   [[ ${CI:-} == true ]] || command -v "$1" >/dev/null && return
   echo "a part of the stage $STAGE needs $1" >>"$TEST_SKIPS_FILE"
+  touch "$LOGS/$STAGE.partial"
   return 1
 }
 
@@ -157,7 +170,11 @@ report() {
     printf '== FAILED after %d s: %s\n' "$SECONDS" "${failed[*]}"
     return 1
   fi
-  printf '== passed in %d s\n' "$SECONDS"
+  if grep -q ', passed' "$LOGS/results"; then
+    printf '== passed in %d s\n' "$SECONDS"
+  else
+    echo '== nothing was checked: every stage was skipped'
+  fi
 }
 
 # Prints nextest's summary, or the sum of those of cargo's runner.
@@ -172,7 +189,7 @@ report_skips() {
     [[ ! -e $file ]] || echo "the stage $(basename "$file" .skipped): $(<"$file")" >>"$TEST_SKIPS_FILE"
   done
   [[ -s $TEST_SKIPS_FILE ]] || return 0
-  printf '== SKIPPED, wholly or in part, although counted as passed: %d\n' "$(sort -u "$TEST_SKIPS_FILE" | wc -l)"
+  printf '== SKIPPED, wholly or in part: %d\n' "$(sort -u "$TEST_SKIPS_FILE" | wc -l)"
   sort -u "$TEST_SKIPS_FILE" | sed 's/^/   /'
   echo '   To get the tools on Debian 12, run scripts/install-deps as root. Elsewhere, install those that are named.'
 }

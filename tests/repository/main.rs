@@ -9,6 +9,7 @@ mod guarantees;
 mod imports;
 mod layers;
 mod links;
+mod quick_build;
 mod registries;
 mod tests_behave;
 mod tour;

@@ -106,8 +106,11 @@ fn urls(line: &str) -> Vec<String> {
     words.filter(|word| word.starts_with("http://")).map(str::to_owned).collect()
 }
 
-/// The `holdfast` program: cargo puts it beside the examples' programs, and tests in a folder below.
+/// The `holdfast` program: `HOLDFAST_BIN`, or the one that cargo puts beside the examples. Tests are in a folder below.
 fn program() -> Result<PathBuf, DemoError> {
+    if let Some(program) = std::env::var_os("HOLDFAST_BIN") {
+        return Ok(std::path::absolute(program)?);
+    }
     let file = format!("holdfast{}", std::env::consts::EXE_SUFFIX);
     let mut folder = std::env::current_exe()?;
     folder.pop();
