@@ -1,5 +1,7 @@
 //! Answers about locks, the cluster and a node's health. Durations are whole milliseconds.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
@@ -326,6 +328,12 @@ pub struct Cluster {
     /// The leader; null if none is known.
     #[schema(required)]
     pub leader_id: Option<u64>,
+    /// An operator's transfer chose the leader, so priorities do not move it. Left out if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub leader_is_pinned: bool,
+    /// The leader priorities other than 0 of the members that answered, by id. Left out if there is none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub leader_priorities: BTreeMap<String, i32>,
     /// The answering node's term.
     pub term: u64,
     /// The cluster version in effect; see [`Member::speaks`].

@@ -91,6 +91,8 @@ pub struct ServeConfig {
     pub join: Vec<String>,
     /// Whether it becomes a voter.
     pub promotion: Promotion,
+    /// The leader hands over to a voter with a higher one.
+    pub leader_priority: i32,
     /// How quickly a lost leader is noticed.
     pub timing: Timing,
     /// How log lines look.

@@ -138,6 +138,7 @@ impl Node {
             initial_cluster: config.initial_cluster,
             mode,
             promotion: config.promotion,
+            leader_priority: config.leader_priority,
             announced,
             timing: config.timing,
             version: version.into(),

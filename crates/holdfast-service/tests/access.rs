@@ -52,6 +52,7 @@ impl Node {
             metric_prefixes: Default::default(),
             tls: None,
             skip_entries: Vec::new(),
+            leader_priority: 0,
         };
         let node = Self { service: Service::open(options, audit.unwrap()).await.unwrap(), folder };
         node.service.ready().await;

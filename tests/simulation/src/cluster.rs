@@ -77,6 +77,8 @@ pub(super) struct World {
     crashed_leaders: BTreeSet<NodeId>,
     /// Violations that were detected during the run.
     pub(super) failures: Failures,
+    /// The leader priorities with which the nodes start, if not 0.
+    pub(super) priorities: BTreeMap<NodeId, i32>,
     tuning: Tuning,
     /// From when on nodes start with a program that supports a newer version.
     upgrade: Option<Nanos>,
@@ -103,6 +105,7 @@ impl World {
             stopping: Shared::default(),
             crashed_leaders: BTreeSet::new(),
             failures: Arc::default(),
+            priorities: (1..=plan.nodes).zip(0..).filter(|_| plan.seed.is_multiple_of(4)).collect(),
             tuning: plan.tuning,
             upgrade: plan.upgrade_ms.map(|ms| FORMING + ms * MS),
             hardware: (1..=plan.nodes).map(|node| (node, Hardware::new())).collect(),
@@ -172,6 +175,7 @@ impl World {
         let (stopping, condition) = (self.stopping.clone(), hardware.condition.clone());
         let list = hardware.list.clone().unwrap_or_else(|| (1..=self.nodes).collect());
         let initial_cluster = list.into_iter().map(|id| (id, format!("node-{id}"))).collect();
+        let leader_priority = self.priorities.get(&node).copied().unwrap_or_default();
         let on_applied = self.journal.listener(node);
         let (tuning, supported_versions) = (self.tuning, self.supported_versions());
         executor::spawn_on(node, async move {
@@ -211,6 +215,7 @@ impl World {
                 log_disk_stats: Arc::new(DiskStats::default()),
                 peer_stats: Arc::default(),
                 timing: Timing::default(),
+                leader_priority,
                 housekeeping: Housekeeping {
                     every: Duration::from_millis(tuning.housekeeping_ms),
                     snapshot_log_bytes_min: tuning.snapshot_log_bytes,

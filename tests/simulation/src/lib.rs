@@ -23,6 +23,8 @@ mod lock_kind;
 mod network;
 mod operator;
 mod plan;
+#[cfg(test)]
+mod preferred_leader;
 mod run;
 mod runtime;
 #[cfg(test)]

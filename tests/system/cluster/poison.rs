@@ -37,6 +37,7 @@ async fn replica_3(cluster: &Cluster) -> NodeReplica {
         metric_prefixes: Default::default(),
         tls: None,
         skip_entries: Vec::new(),
+        leader_priority: 0,
     };
     start::open(options).await.unwrap()
 }

@@ -59,6 +59,11 @@ impl HealthTracker {
 }
 
 impl DiskHealth {
+    /// Whether a leader with this disk would transfer to a node with the other one.
+    pub(super) fn is_slow_beside(self, other: Self) -> bool {
+        self.sync_us > SLOW_FSYNC_US && other.is_better_than(self)
+    }
+
     /// Whether the difference justifies a transfer.
     fn is_better_than(self, other: Self) -> bool {
         !self.is_stuck && self.sync_us.saturating_mul(FASTER_TIMES) < other.sync_us

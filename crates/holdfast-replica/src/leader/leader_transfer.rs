@@ -3,15 +3,18 @@
 //! openraft cannot take a transfer back: from then on the leader takes no commands and sends no heartbeats. So the
 //! successor must first store a fresh entry in time, and a second transfer in the same term would only disturb the first.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
+use tokio::sync::RwLock;
 
 use crate::apply::effects::Effects;
 use crate::leader::reports::Reports;
+use crate::network::messages::NodeReport;
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
@@ -53,6 +56,8 @@ pub(crate) struct LeaderTransfer<R: Runtime> {
     pub(crate) reports: Arc<Reports<R>>,
     /// The last term in which this node began a transfer.
     pub(crate) begun_in: AtomicU64,
+    /// Operators' transfers share it. A transfer by priority excludes them, so that it undoes none.
+    pub(crate) operator_transfers: Arc<RwLock<()>>,
 }
 
 impl<R: Runtime> LeaderTransfer<R> {
@@ -83,13 +88,23 @@ impl<R: Runtime> LeaderTransfer<R> {
     async fn check(&self, candidate: &PeerAddress) -> Result<(), Unfit> {
         let applied = self.effects.progress.get().position.index;
         let report = R::timeout(REPORT_TIMEOUT, self.reports.of(candidate)).await.ok().flatten();
-        match report.ok_or(Unfit::Silent)? {
+        self.check_report(candidate.node, &report.ok_or(Unfit::Silent)?, applied).await
+    }
+
+    /// `applied` is this node's index from before it asked for the report.
+    pub(super) async fn check_report(
+        &self,
+        node: NodeId,
+        report: &NodeReport,
+        applied: u64,
+    ) -> Result<(), Unfit> {
+        match report {
             report if report.is_draining => Err(Unfit::Draining),
             report if report.disk_health.is_some_and(|disk| disk.is_stuck) => Err(Unfit::Stuck),
             report if report.applied_index + APPLY_LAG_MAX < applied => {
                 Err(Unfit::Lagging(applied - report.applied_index))
             }
-            _ => self.check_speed(candidate.node).await,
+            _ => self.check_speed(node).await,
         }
     }
 
@@ -155,7 +170,7 @@ impl<R: Runtime> LeaderTransfer<R> {
         self.effects.wait_until_applied::<R>(index + 1, LAST_TICK_TIMEOUT).await;
     }
 
-    /// The other voters, the one with the longest log first.
+    /// The other voters, by priority and then by the length of their logs.
     pub(crate) fn successors(&self) -> Vec<PeerAddress> {
         let metrics = self.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -166,7 +181,7 @@ impl<R: Runtime> LeaderTransfer<R> {
             .filter(|id| *id != self.consensus.id)
             .map(|id| (replication.get(&id).cloned().flatten().map(|log_id| log_id.index), id))
             .collect();
-        others.sort_unstable_by(|a, b| b.cmp(a));
+        others.sort_by_cached_key(|(stored, id)| Reverse((self.reports.priority_of(*id), *stored, *id)));
         let address = |(_, id): (_, NodeId)| {
             let node = metrics.membership_config.membership().get_node(&id)?;
             Some(PeerAddress { node: id, addr: node.addr.clone() })

@@ -5,16 +5,18 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
 use crate::leader::stalled_followers::{FollowerProgress, STALLED_AFTER};
 use crate::network::PeerStats;
-use crate::network::messages::{DiskHealth, NodeReport, Stalled, Vitals};
+use crate::network::messages::{Candidacy, DiskHealth, NodeReport, Stalled, Vitals};
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
+use crate::runtime::settings::CALL_TIMEOUT;
 use crate::storage::stores::Storage;
 
 /// A slower member counts as unreachable.
@@ -30,6 +32,10 @@ pub(crate) struct Reports<R: Runtime> {
     pub(crate) peer_stats: Arc<PeerStats>,
     pub(crate) followers: FollowerProgress<R>,
     pub(crate) vitals: Mutex<Option<Vitals>>,
+    /// The leader priority in each peer's last report.
+    pub(crate) priorities: Mutex<BTreeMap<NodeId, i32>>,
+    /// When an operator last chose this node as the leader.
+    pub(crate) pinned_at: Mutex<Option<R::Instant>>,
 }
 
 impl<R: Runtime> Reports<R> {
@@ -47,6 +53,12 @@ impl<R: Runtime> Reports<R> {
             stalled: self.followers.stalled(),
             plain_callers: self.peer_stats.plain_callers.list(),
             vitals: self.vitals.lock().expect("no holder panics").clone(),
+            candidacy: Some(Candidacy {
+                priority: self.node.leader_priority,
+                boot: self.node.boot,
+                is_short_of_space: self.storage.space.is_short(),
+                is_pinned: self.is_pinned(),
+            }),
         }
     }
 
@@ -57,7 +69,35 @@ impl<R: Runtime> Reports<R> {
         }
         let (lane, kind) = (PeerLane::Forward, CallKind::Status);
         let answer = self.transport.call(peer, lane, kind, Bytes::new(), REPORT_TIMEOUT).await;
-        NodeReport::decode(&answer.ok()?)
+        let report = NodeReport::decode(&answer.ok()?)?;
+        self.priorities.lock().expect("no holder panics").insert(peer.node, report.leader_priority());
+        Some(report)
+    }
+
+    /// A member's last known leader priority.
+    pub(crate) fn priority_of(&self, node: NodeId) -> i32 {
+        if node == self.node.id {
+            return self.node.leader_priority;
+        }
+        self.priorities.lock().expect("no holder panics").get(&node).copied().unwrap_or_default()
+    }
+
+    pub(crate) async fn refresh_priorities(&self) {
+        let others = self.consensus.others();
+        join_all(others.iter().map(|peer| self.of(peer))).await;
+    }
+
+    /// Records an operator's choice of this node. It counts for the present leadership, or the one that is about to begin.
+    pub(crate) fn pin(&self) {
+        *self.pinned_at.lock().expect("no holder panics") = Some(R::Instant::now());
+    }
+
+    /// Whether this node leads by an operator's choice, which goes before priorities.
+    pub(crate) fn is_pinned(&self) -> bool {
+        let Some(pinned_at) = *self.pinned_at.lock().expect("no holder panics") else { return false };
+        let leadership = &self.consensus.leadership;
+        let age = R::Instant::now() - pinned_at;
+        leadership.leading().is_some_and(|leading| age < leading.span() + CALL_TIMEOUT)
     }
 
     /// Leader only: milliseconds since each follower's last reply.

@@ -2,11 +2,12 @@
 //!
 //! Two signs show that the leader is down: its connections close and cannot be reopened, or no heartbeat arrives within
 //! the election timeout. On either sign a follower ends the lease and requests pre-votes. Followers that still hear the
-//! leader refuse. Candidates are staggered by id to avoid split votes.
+//! leader refuse. Candidates are staggered by priority and id to avoid split votes.
 //!
 //! A node that knows no leader tries again after a random time, and on a slow disk only once the election before has had
 //! the time for its fsyncs.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -130,7 +131,7 @@ impl<R: Runtime> Elections<R> {
         let leader = metrics.current_leader.filter(|_| metrics.state == ServerState::Follower)?;
         let members = &metrics.membership_config;
         let mut voters: Vec<_> = members.voter_ids().filter(|id| *id != leader).collect();
-        voters.sort_unstable();
+        voters.sort_by_cached_key(|id| (Reverse(self.reports.priority_of(*id)), *id));
         let rank = voters.iter().position(|id| *id == self.node.id)?;
         let addr = members.membership().get_node(&leader)?.addr.clone();
         Some(Followed {

@@ -50,12 +50,15 @@ impl<R: Runtime> Members<R> {
 
     /// Handles a request from a peer.
     pub(crate) async fn answer_operator(&self, call: OperateCall) -> OperateReply {
-        if call.request == OperatorRequest::Removed {
-            self.node.note_removal();
-            return OperateReply::Done { leader: self.node.id };
+        match call.request {
+            OperatorRequest::Removed => self.node.note_removal(),
+            OperatorRequest::Pinned => self.reports.pin(),
+            request => {
+                let timeout = Duration::from_millis(call.timeout_ms).min(CALL_TIMEOUT);
+                return self.try_to_operate(&request, timeout, call.may_forward).await;
+            }
         }
-        let timeout = Duration::from_millis(call.timeout_ms).min(CALL_TIMEOUT);
-        self.try_to_operate(&call.request, timeout, call.may_forward).await
+        OperateReply::Done { leader: self.node.id }
     }
 
     async fn try_to_operate(

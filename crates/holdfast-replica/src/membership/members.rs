@@ -15,7 +15,7 @@ use openraft_rt::Instant as _;
 use tokio::sync::oneshot;
 
 use crate::apply::effects::Effects;
-use crate::leader::leader_transfer::LeaderTransfer;
+use crate::leader::leader_transfer::{LeaderTransfer, Unfit};
 use crate::leader::reports::Reports;
 use crate::network::compatibility::unsupported_version;
 use crate::network::messages::{self, ChangeRefusal, ForceMode, NodeReport, OperateReply, OperatorRequest};
@@ -25,7 +25,7 @@ use crate::raft::types::Types;
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
 
-/// The timeout of the status call to a joining node.
+/// The timeout of a call to a joining node, or to the next leader.
 const REACH_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// The maximum lag for a promotion, in log entries.
 const PROMOTION_LAG_MAX: u64 = 1_000;
@@ -82,7 +82,9 @@ impl<R: Runtime> Members<R> {
     pub(crate) async fn lead_change(&self, request: &OperatorRequest, timeout: Duration) -> OperateReply {
         let changed = match request {
             OperatorRequest::Transfer { to } => self.lead_transfer(*to, timeout).await,
-            OperatorRequest::Removed => return OperateReply::NotLeader("it is not for the leader".into()),
+            OperatorRequest::Removed | OperatorRequest::Pinned => {
+                return OperateReply::NotLeader("it is not for the leader".into());
+            }
             _ => match R::timeout(LOCK_TIMEOUT, self.lock()).await {
                 Ok(guard) => self.lead_change_in(guard, request, timeout).await,
                 Err(_) => return self.in_progress(request),
@@ -154,7 +156,7 @@ impl<R: Runtime> Members<R> {
                 }
                 self.remove(guard, &membership, *node, timeout).await
             }
-            OperatorRequest::Transfer { .. } | OperatorRequest::Removed => {
+            OperatorRequest::Transfer { .. } | OperatorRequest::Removed | OperatorRequest::Pinned => {
                 Err(ChangeRefusal::Invalid("it is no change of the members".into()))
             }
         }
@@ -350,14 +352,25 @@ impl<R: Runtime> Members<R> {
     ) -> Result<OperateReply, ChangeRefusal> {
         let deadline = R::Instant::now() + timeout;
         let left = || deadline.saturating_duration_since(R::Instant::now());
+        let shared = R::timeout(timeout, self.transfer.operator_transfers.clone().read_owned()).await;
+        if shared.is_err() || !self.consensus.raft.is_leader() {
+            return Ok(OperateReply::NotLeader("the leader is changing".into()));
+        }
         let leader = match to {
             _ if self.transfer.is_under_way() => self.transfer.next_leader(left()).await,
-            Some(to) if to == self.node.id => Some(to),
+            Some(to) if to == self.node.id => {
+                self.reports.pin();
+                Some(to)
+            }
             _ => match self.choose_successor(to).await {
                 _ if !self.consensus.raft.is_leader() => {
                     return Ok(OperateReply::NotLeader("the leader has changed meanwhile".into()));
                 }
-                successor => self.transfer.transfer_to(successor?, left()).await,
+                successor => {
+                    let successor = successor?;
+                    self.notify_pinned(successor).await?;
+                    self.transfer.transfer_to(successor, left()).await
+                }
             },
         };
         match (leader, to) {
@@ -367,6 +380,16 @@ impl<R: Runtime> Members<R> {
             }
             (Some(leader), _) => Ok(OperateReply::Done { leader }),
         }
+    }
+
+    /// The successor has to know of the operator's choice itself, because this node is often stopped next.
+    async fn notify_pinned(&self, node: NodeId) -> Checked {
+        let peer = self.consensus.leadership.address_of(node).ok_or_else(|| no_such_member(node))?;
+        let call =
+            messages::OperateCall { may_forward: false, timeout_ms: 0, request: OperatorRequest::Pinned };
+        let (lane, kind) = (PeerLane::Forward, CallKind::Operate);
+        let answer = self.transport.call(&peer, lane, kind, messages::encode(&call), REACH_TIMEOUT).await;
+        answer.map(drop).map_err(|_| ChangeRefusal::Unsafe(format!("node {node} {}", Unfit::Silent)))
     }
 
     /// Checks the node that an operator has named, or else finds the best one.

@@ -83,6 +83,20 @@ pub(crate) struct NodeReport {
     /// Encoded after `plain_callers`.
     #[serde(skip)]
     pub(crate) vitals: Option<Vitals>,
+    /// Encoded after `vitals`.
+    #[serde(skip)]
+    pub(crate) candidacy: Option<Candidacy>,
+}
+
+/// What decides whether a node should lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Candidacy {
+    pub(crate) priority: i32,
+    /// It changes with each restart.
+    pub(crate) boot: u32,
+    pub(crate) is_short_of_space: bool,
+    /// It leads by an operator's choice.
+    pub(crate) is_pinned: bool,
 }
 
 /// What a node reports about its machine, for operators.
@@ -112,10 +126,16 @@ pub(crate) struct DiskHealth {
 }
 
 impl NodeReport {
+    pub(crate) fn leader_priority(&self) -> i32 {
+        self.candidacy.map_or(0, |candidacy| candidacy.priority)
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         let Some(disk_health) = &self.disk_health else { return encode(self) };
         let lists = match (self.stalled.is_empty(), self.plain_callers.is_empty()) {
-            _ if self.vitals.is_some() => encode(&(&self.stalled, &self.plain_callers, &self.vitals)),
+            _ if self.vitals.is_some() || self.candidacy.is_some() => {
+                encode(&(&self.stalled, &self.plain_callers, &self.vitals, self.candidacy))
+            }
             (true, true) => Bytes::new(),
             (false, true) => encode(&self.stalled),
             (_, false) => encode(&(&self.stalled, &self.plain_callers)),
@@ -130,8 +150,9 @@ impl NodeReport {
         };
         let (stalled, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         let (plain_callers, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-        let vitals = decode(rest).unwrap_or_default();
-        Some(Self { disk_health: Some(disk_health), stalled, plain_callers, vitals, ..report })
+        let (vitals, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let candidacy = decode(rest).unwrap_or_default();
+        Some(Self { disk_health: Some(disk_health), stalled, plain_callers, vitals, candidacy, ..report })
     }
 }
 
@@ -148,6 +169,8 @@ pub(crate) enum OperatorRequest {
     Transfer { to: Option<NodeId> },
     /// Notifies a node of its removal.
     Removed,
+    /// Notifies a node that an operator has chosen it as the leader. Programs before version 4 ignore it.
+    Pinned,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -255,13 +278,15 @@ mod tests {
             stalled: Vec::new(),
             plain_callers: Vec::new(),
             vitals: None,
+            candidacy: None,
         };
         let disk_health = Some(DiskHealth { is_stuck: true, sync_us: 200_000 });
         let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
         let plain_callers =
             vec![PlainCaller { address: [10, 0, 0, 1].into(), caller: None, last_seen_ms: 5 }];
         let vitals = Some(Vitals { free_bytes: 7, ..Vitals::default() });
-        let new = NodeReport { disk_health, stalled, plain_callers, vitals, ..old.clone() };
+        let candidacy = Some(Candidacy { priority: -1, boot: 2, is_short_of_space: false, is_pinned: true });
+        let new = NodeReport { disk_health, stalled, plain_callers, vitals, candidacy, ..old.clone() };
         assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
         assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
         assert_eq!(NodeReport::decode(&new.encode()), Some(new));

@@ -23,6 +23,8 @@ pub struct ClusterStatus {
     pub node_id: NodeId,
     /// The leader, if one is known.
     pub leader_id: Option<NodeId>,
+    /// Whether an operator has chosen the leader.
+    pub leader_is_pinned: bool,
     /// This node's term.
     pub term: u64,
     /// The cluster version that this node has applied.
@@ -46,6 +48,8 @@ pub struct Member {
     pub role: Option<Role>,
     /// Whether it has a vote.
     pub voter: bool,
+    /// Its leader priority; `None` if it did not answer.
+    pub leader_priority: Option<i32>,
     /// `HOST:PORT` for peers.
     pub peer_addr: String,
     /// Base URL for clients; `None` if it did not answer.
@@ -143,6 +147,7 @@ impl<R: Runtime> Replica<R> {
             cluster_id: cluster.map(|id| id.to_string()),
             node_id: inner.node.id,
             leader_id,
+            leader_is_pinned: of_leader.and_then(|report| report.candidacy).is_some_and(|it| it.is_pinned),
             term,
             version: inner.effects.version.get(),
             upgrade: versions::upgrade(inner.effects.version.get(), &ranges),
@@ -173,6 +178,7 @@ fn member(
         id: peer.node,
         role,
         voter,
+        leader_priority: report.map(NodeReport::leader_priority),
         peer_addr: peer.addr,
         plain_callers: report.map(|report| report.plain_callers.clone()).unwrap_or_default(),
         fsync_us: report.and_then(|report| Some(report.disk_health?.sync_us)),

@@ -20,6 +20,7 @@ pub(crate) struct LocalNode {
     /// The cluster versions that this program supports.
     pub(crate) supported_versions: VersionRange,
     pub(crate) timing: Timing,
+    pub(crate) leader_priority: i32,
     /// Unix time in milliseconds. For display only.
     pub(crate) wall_clock: fn() -> u64,
     /// The state machine has applied at least as much as before the restart.

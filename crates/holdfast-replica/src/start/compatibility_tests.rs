@@ -224,6 +224,7 @@ pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRan
     let parts = ReplicaParts {
         folder: open(disk, supported_versions).await.unwrap(),
         skip_entries: Vec::new(),
+        leader_priority: 0,
         transport: Arc::new(NoPeers),
         lost_peers: tokio::sync::broadcast::channel(1).1,
         initial_cluster: BTreeMap::new(),
@@ -397,6 +398,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         stalled: Vec::new(),
         plain_callers: Vec::new(),
         vitals: None,
+        candidacy: None,
     };
     let addr = || "127.0.0.1:7204".to_owned();
     let storage = StorageId(STORAGE);

@@ -55,6 +55,8 @@ pub struct NodeOptions {
     pub mode: StartMode,
     /// Whether it stays a learner.
     pub promotion: Promotion,
+    /// The leader hands over to a voter with a higher one.
+    pub leader_priority: i32,
     /// The peer address, if it is known for certain. It replaces a different one in the membership.
     pub announced: Option<String>,
     /// Raft's timeouts.
@@ -106,6 +108,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
         log_disk_stats: disk.stats(DiskLane::Log),
         peer_stats: peering.stats(),
         timing: options.timing,
+        leader_priority: options.leader_priority,
         housekeeping: Housekeeping::default(),
         on_applied: None,
         skip_entries: options.skip_entries,

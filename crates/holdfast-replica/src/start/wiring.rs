@@ -68,6 +68,8 @@ pub struct ReplicaParts {
     pub peer_stats: Arc<PeerStats>,
     /// Raft's timeouts.
     pub timing: Timing,
+    /// The leader hands over to a voter with a higher one.
+    pub leader_priority: i32,
     /// Thresholds for snapshots and log purges.
     pub housekeeping: Housekeeping,
     /// An optional observer of state changes.
@@ -118,6 +120,7 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         version: parts.version.clone(),
         supported_versions: *supported_versions,
         timing: parts.timing,
+        leader_priority: parts.leader_priority,
         wall_clock: parts.wall_clock,
         has_recovered: Watched::new(false),
         is_registered: false.into(),
@@ -208,6 +211,8 @@ async fn assemble<R: Runtime>(
         peer_stats: parts.peer_stats.clone(),
         followers: FollowerProgress::new(consensus.clone()),
         vitals: Mutex::default(),
+        priorities: Mutex::default(),
+        pinned_at: Mutex::default(),
     });
     let transfer = Arc::new(LeaderTransfer {
         consensus: consensus.clone(),
@@ -215,6 +220,7 @@ async fn assemble<R: Runtime>(
         proposals: proposals.clone(),
         reports: reports.clone(),
         begun_in: 0.into(),
+        operator_transfers: Default::default(),
     });
     let members = Arc::new(Members {
         node: node.clone(),
@@ -325,6 +331,7 @@ fn start_tasks<R: Runtime>(
     let task = history_store::record(consensus.machine.clone(), storage.clone(), node.wall_clock);
     tasks.start_finite("history", task);
     tasks.start_graceful("housekeeping", components.housekeeper.clone().run(tasks.closing()));
+    tasks.start("preferred leader", components.transfer.clone().follow_priorities());
     tasks.start("read ahead", components.read_ahead.clone().run());
     tasks.start_finite("registration", components.clone().complete_start(parts.folder.identity));
     tasks.start_finite("lineage", storage.clone().save_lineage());

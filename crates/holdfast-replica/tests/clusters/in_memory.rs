@@ -84,6 +84,7 @@ pub(crate) async fn cluster_with(voters: u64, versions: &[VersionRange], limits:
                 ..Housekeeping::default()
             },
             skip_entries: Vec::new(),
+            leader_priority: 0,
             on_applied: None,
             client_url: String::new(),
             version: "test".into(),

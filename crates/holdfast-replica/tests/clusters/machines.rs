@@ -78,6 +78,7 @@ impl Machines {
         NodeOptions {
             metric_prefixes: Default::default(),
             skip_entries: Vec::new(),
+            leader_priority: 0,
             tls: None,
             node_id: id,
             data_dir: self.data_dir(id),

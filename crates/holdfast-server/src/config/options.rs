@@ -55,6 +55,8 @@ pub struct ServeOptions {
     pub join: Option<String>,
     /// Whether the node stays a learner.
     pub learner: Option<bool>,
+    /// The leader hands over to a voter with a higher one.
+    pub leader_priority: Option<i32>,
     /// Duration between two heartbeats of a leader.
     pub heartbeat_interval: Option<String>,
     /// How long a leader may be silent before a follower starts an election.
@@ -146,6 +148,7 @@ impl ServeOptions {
             initial_cluster: self.initial_cluster.or(fallback.initial_cluster),
             join: given(self.join).or(fallback.join),
             learner: self.learner.or(fallback.learner),
+            leader_priority: self.leader_priority.or(fallback.leader_priority),
             heartbeat_interval: given(self.heartbeat_interval).or(fallback.heartbeat_interval),
             election_timeout: given(self.election_timeout).or(fallback.election_timeout),
             election_timeout_max: given(self.election_timeout_max).or(fallback.election_timeout_max),
@@ -223,6 +226,7 @@ impl ServeOptions {
             initial_cluster: initial_cluster(node_id, self.initial_cluster)?,
             join: join.into_iter().map(|url| upgrade_url(url, tls.as_ref())).collect(),
             promotion: if self.learner == Some(true) { Promotion::Never } else { Promotion::WhenCaughtUp },
+            leader_priority: self.leader_priority.unwrap_or_default(),
             timing: timing(self.heartbeat_interval, self.election_timeout, self.election_timeout_max)?,
             log_format: log_format(self.log_format)?,
             log_level: given(self.log_level).unwrap_or_else(|| LOG_LEVEL_DEFAULT.into()),

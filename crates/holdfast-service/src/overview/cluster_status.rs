@@ -8,6 +8,7 @@ use holdfast_replica::requests::{ClusterStatus, HealthStatus, Role};
 
 pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
     let plain_callers = status.members.iter().flat_map(plain_callers).collect();
+    let leader_priorities = status.members.iter().filter_map(leader_priority).collect();
     let members = status
         .members
         .into_iter()
@@ -31,6 +32,8 @@ pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
         cluster_id: status.cluster_id,
         node_id: status.node_id,
         leader_id: status.leader_id,
+        leader_is_pinned: status.leader_is_pinned,
+        leader_priorities,
         term: status.term,
         cluster_version: status.version.0,
         upgrade: status.upgrade.map(|upgrade| Upgrade { to: upgrade.to.0, waits_for: upgrade.waits_for }),
@@ -62,6 +65,10 @@ fn plain_callers(member: &holdfast_replica::requests::Member) -> impl Iterator<I
         caller: plain.caller.clone(),
         last_seen_ms: plain.last_seen_ms,
     })
+}
+
+fn leader_priority(member: &holdfast_replica::requests::Member) -> Option<(String, i32)> {
+    Some((member.id.to_string(), member.leader_priority.filter(|priority| *priority != 0)?))
 }
 
 fn version_range(speaks: holdfast_core::VersionRange) -> VersionRange {

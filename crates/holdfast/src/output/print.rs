@@ -326,9 +326,11 @@ pub(crate) fn sessions(list: &SessionList) -> String {
 
 pub(crate) fn cluster(cluster: &Cluster) -> String {
     let none = || "none".to_owned();
+    let has_priorities = !cluster.leader_priorities.is_empty();
+    let pin = if has_priorities && cluster.leader_is_pinned { ", pinned by a transfer" } else { "" };
     let head = pairs(&[
         ("cluster", cluster.cluster_id.clone().unwrap_or_else(none)),
-        ("leader", cluster.leader_id.map_or_else(none, |id| id.to_string())),
+        ("leader", cluster.leader_id.map_or_else(none, |id| format!("{id}{pin}"))),
         ("term", cluster.term.to_string()),
         ("version", cluster_version(cluster)),
         ("Redis port", cluster.redis_store.map(redis_store).unwrap_or_default().into()),
@@ -355,6 +357,13 @@ pub(crate) fn cluster(cluster: &Cluster) -> String {
         "LAST SEEN",
     ])];
     rows.extend(cluster.members.iter().map(member_row));
+    if has_priorities {
+        rows[0].push("PRIORITY".into());
+        for (row, member) in rows[1..].iter_mut().zip(&cluster.members) {
+            let priority = cluster.leader_priorities.get(&member.id.to_string()).unwrap_or(&0);
+            row.push(if member.applied_index.is_some() { priority.to_string() } else { "-".into() });
+        }
+    }
     format!("{head}\n\n{}{}", table(&rows), plain_callers(cluster))
 }
 

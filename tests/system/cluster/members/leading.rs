@@ -5,11 +5,12 @@ use std::process::Command;
 use std::time::Duration;
 
 use holdfast_client::Client;
-use holdfast_tests::{Cluster, PATIENCE, eventually, holdfast};
+use holdfast_tests::{Cluster, PATIENCE, Setup, eventually, holdfast};
 use serde_json::json;
 
 use super::load::Load;
-use super::{leader_and_term, transfer};
+use super::{leader_and_term, sees, transfer};
+use crate::storage::backups::run;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_transfer_is_answered_once_the_target_serves() {
@@ -74,6 +75,37 @@ async fn a_rolling_restart_fails_no_call_of_the_rust_client() {
     guard.release().await.unwrap();
     let gap = load.stop().await;
     assert!(gap < Duration::from_secs(1), "{gap:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_voter_of_the_highest_priority_leads_also_after_a_rolling_restart() {
+    // With a long election timeout, a busy machine neither changes the leader nor makes a voter unfit.
+    let timeout = "--election-timeout=2s";
+    let mut cluster = Setup { args: vec![timeout.into()], ..Setup::nodes(1) }.start().await;
+    let learner = ["--leader-priority", "9", "--learner"];
+    for (id, args) in
+        [(2, &["--leader-priority", "-1", timeout]), (3, &["--leader-priority", "5", timeout]), (4, &learner)]
+    {
+        let node = cluster.joiner(id, &[1], args);
+        node.start();
+        node.ready(PATIENCE).await;
+        cluster.adopt(node);
+    }
+    sees(&cluster, 1, "that node 3 leads", |view| view.leader_id() == Some(3)).await;
+
+    transfer(&cluster, 1, 2).await.ok();
+    let urls: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
+    eventually(PATIENCE, "the status shows the priorities and the operator's choice", async || {
+        let status = String::from_utf8(run(&["cluster", "status", "--endpoints", &urls[0]]).stdout).unwrap();
+        let last_words: Vec<_> = status.lines().filter_map(|line| line.split_whitespace().last()).collect();
+        let has_priorities = last_words.ends_with(&["PRIORITY", "0", "-1", "5", "9"]);
+        (has_priorities && status.contains("2, pinned by a transfer")).then_some(())
+    })
+    .await;
+
+    transfer(&cluster, 1, 3).await.ok();
+    roll(&cluster, &urls).await;
+    assert_eq!(cluster.leader().await, 3);
 }
 
 /// Runs the script, and restarts each node that it asks for by a file.

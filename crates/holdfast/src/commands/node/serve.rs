@@ -78,6 +78,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         initial_cluster: args.initial_cluster,
         join: args.join,
         learner: args.learner.then_some(true),
+        leader_priority: args.leader_priority,
         heartbeat_interval: args.heartbeat_interval,
         election_timeout: args.election_timeout,
         election_timeout_max: args.election_timeout_max,
