@@ -16,6 +16,11 @@ use crate::output::exit::note;
 /// The polling interval for the end of the group. Only our own children cause a SIGCHLD.
 const POLL_EVERY: Duration = Duration::from_millis(50);
 
+/// macOS refuses a signal to a group of zombies as it does one to another user's processes. Zombies are soon reaped, so
+/// a refusal counts there only after this many retries.
+const REFUSAL_RETRIES: u32 = if cfg!(target_os = "linux") { 0 } else { 10 };
+const REFUSAL_PAUSE: Duration = Duration::from_millis(5);
+
 /// The message for a command that cannot be signalled.
 const OF_ANOTHER_USER: &str = "belongs to another user (sudo?) and cannot be stopped";
 
@@ -186,7 +191,7 @@ impl<'a> Supervision<'a> {
         if self.progress.killed {
             return Delivery::Delivered;
         }
-        let reach = system::signal_group(self.group, signal);
+        let reach = self.signal(signal);
         if reach != Delivery::Forbidden {
             system::signal_group(self.group, libc::SIGCONT); // A stopped process would not handle it.
             self.progress.kill_at = Some(self.progress.kill_at.map_or(kill_at, |before| before.min(kill_at)));
@@ -194,10 +199,15 @@ impl<'a> Supervision<'a> {
         reach
     }
 
+    fn signal(&mut self, signal: c_int) -> Delivery {
+        let group = self.group;
+        signal_past_zombies(REFUSAL_RETRIES, || system::signal_group(group, signal), || self.reap_children())
+    }
+
     fn kill_if_due(&mut self) {
         let is_due = self.progress.kill_at.is_some_and(|kill_at| self.clock.now() >= kill_at);
         if is_due && !self.progress.killed {
-            if system::signal_group(self.group, libc::SIGKILL) == Delivery::Forbidden {
+            if self.signal(libc::SIGKILL) == Delivery::Forbidden {
                 note(&format!("what is left of the command {OF_ANOTHER_USER}: it goes on"));
             }
             self.progress.killed = true;
@@ -228,7 +238,7 @@ impl<'a> Supervision<'a> {
             }
             // The command was resumed already, and may have been stopped again since.
             false if number == libc::SIGCONT && std::mem::take(&mut self.progress.is_resumed) => return,
-            false => system::signal_group(self.group, number),
+            false => self.signal(number),
         };
         if reach == Delivery::Forbidden {
             note(&format!(
@@ -263,5 +273,32 @@ impl<'a> Supervision<'a> {
         if deadline.is_some_and(|deadline| self.clock.now() < self.stop_times(deadline).terminate_at) {
             system::signal_group(self.group, libc::SIGCONT);
         }
+    }
+}
+
+/// Repeats a refused signal. In between, `reap` removes this process's zombies, and the system removes the orphaned ones.
+fn signal_past_zombies(retries: u32, send: impl Fn() -> Delivery, mut reap: impl FnMut()) -> Delivery {
+    for _ in 0..retries {
+        match send() {
+            Delivery::Forbidden => std::thread::sleep(REFUSAL_PAUSE),
+            delivery => return delivery,
+        }
+        reap();
+    }
+    send()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_blamed_on_another_user_only_if_it_outlasts_the_zombies() {
+        let zombies = Cell::new(2);
+        let as_macos = || if zombies.get() > 0 { Delivery::Forbidden } else { Delivery::GroupGone };
+        assert_eq!(signal_past_zombies(3, as_macos, || zombies.set(zombies.get() - 1)), Delivery::GroupGone);
+        assert_eq!(signal_past_zombies(3, || Delivery::Forbidden, || ()), Delivery::Forbidden);
     }
 }
