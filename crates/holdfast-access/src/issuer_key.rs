@@ -1,22 +1,22 @@
 //! The public keys of an issuer, and the check of a signature. The crate `jsonwebtoken` does the cryptography.
 
-use jsonwebtoken::jwk::Jwk;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, Validation};
+use jsonwebtoken::{Algorithm, Validation};
 use serde::de::IgnoredAny;
 use serde_json::Value;
 
+use crate::jwk::PublicKey;
 use crate::token::IdentityToken;
 
 /// The most keys of one issuer. A token without a key id is tried against all of them.
 const KEYS_MAX: usize = 100;
 
 /// A public key with which an issuer signs tokens.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IssuerKey {
-    jwk: Jwk,
+    id: Option<String>,
     /// The only algorithm that the key is for, if the issuer names one.
     algorithm: Option<Algorithm>,
-    key: DecodingKey,
+    key: PublicKey,
 }
 
 /// Why a document is no set of keys.
@@ -46,32 +46,32 @@ impl IssuerKey {
     }
 
     fn parse(json: &Value) -> Option<Self> {
-        let jwk: Jwk = serde_json::from_value(json.clone()).ok()?;
-        let key = DecodingKey::from_jwk(&jwk).ok()?;
-        let algorithm = json["alg"].as_str().map(str::parse).transpose().ok()?;
-        let is_for_signatures = json["use"].as_str().is_none_or(|usage| usage == "sig");
-        (is_for_signatures && key.family() != AlgorithmFamily::Hmac).then_some(Self { jwk, algorithm, key })
+        let text = |name: &str| json[name].as_str().filter(|text| !text.is_empty());
+        let algorithm = match text("alg") {
+            // Some issuers name the kind of key here.
+            None | Some("RSA" | "EC" | "Ed25519") => None,
+            Some(name) => Some(name.parse().ok()?),
+        };
+        // SPIFFE has its own word for it.
+        let is_for_signatures = matches!(text("use"), None | Some("sig" | "jwt-svid"));
+        let key = PublicKey::parse(json).filter(|_| is_for_signatures)?;
+        Some(Self { id: text("kid").map(Into::into), algorithm, key })
     }
 
     /// Whether the token has a valid signature of this key. Its claims are not checked.
     pub fn has_signed(&self, token: &IdentityToken) -> bool {
         let Some(header) = &token.header else { return false };
-        let ids = header.kid.as_ref().zip(self.jwk.common.key_id.as_ref());
+        let ids = header.kid.as_ref().zip(self.id.as_ref());
+        let key = self.key.decoding_key();
         let is_candidate = ids.is_none_or(|(wanted, own)| wanted == own)
             && self.algorithm.is_none_or(|algorithm| algorithm == header.alg)
-            && self.key.family() == header.alg.family();
+            && key.family() == header.alg.family();
         if !is_candidate {
             return false;
         }
         let mut signature_only = Validation::new(header.alg);
         (signature_only.validate_exp, signature_only.validate_aud) = (false, false);
-        jsonwebtoken::decode::<IgnoredAny>(&token.text, &self.key, &signature_only).is_ok()
-    }
-}
-
-impl PartialEq for IssuerKey {
-    fn eq(&self, other: &Self) -> bool {
-        self.jwk == other.jwk
+        jsonwebtoken::decode::<IgnoredAny>(&token.text, &key, &signature_only).is_ok()
     }
 }
 
@@ -97,6 +97,24 @@ mod tests {
             let mut changed = key.public();
             changed[field] = value.into();
             assert!(!verifies(&changed, &key.sign(&claims)), "{field}");
+        }
+    }
+
+    #[test]
+    fn unusual_optional_fields_do_not_hide_a_key() {
+        let key = SigningKey::new("1");
+        for (field, value) in [
+            ("alg", json!("")),
+            ("alg", json!("EC")),
+            ("use", json!("")),
+            ("use", json!("jwt-svid")),
+            ("kid", json!(1)),
+            ("x5c", json!("")),
+            ("key_ops", json!("verify")),
+        ] {
+            let mut changed = key.public();
+            changed[field] = value;
+            assert!(verifies(&changed, &key.sign(&json!({"exp": 1}))), "{changed}");
         }
     }
 

@@ -9,6 +9,7 @@ mod diff;
 #[cfg(test)]
 mod fuzz;
 mod issuer_key;
+mod jwk;
 mod key;
 mod parse;
 mod pattern;

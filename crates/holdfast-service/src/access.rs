@@ -10,4 +10,4 @@ pub(crate) use self::audit::Priority;
 pub use self::audit::{AuditConfig, AuditLevel, AuditLog};
 pub(crate) use self::control::{AccessControl, Revision};
 pub use self::issuer::KeySource;
-pub(crate) use self::issuer::{Issuer, TrustedKey};
+pub(crate) use self::issuer::{Issuer, NoSigner, TrustedKey};

@@ -84,6 +84,11 @@ impl Service {
         self.access.follow_issuers(Arc::new(source)).await
     }
 
+    /// Names the issuers of which this node can accept no token, each with the cause.
+    pub fn issuer_problems(&self) -> Vec<String> {
+        self.access.current().issuers.values().filter_map(|issuer| issuer.problem()).collect()
+    }
+
     /// Begins a request. `label` is the protocol's name for the call in audit lines.
     pub fn context(&self, client: Client, request_id: String, label: Option<Arc<str>>) -> RequestContext {
         RequestContext::new(self.access.clone(), client, request_id, label)

@@ -17,6 +17,7 @@ use tokio::task::spawn_blocking;
 use super::params::{Format, Verbosity};
 use crate::health::{self, Problems};
 use crate::http::{ApiError, ApiResult, App, AppState, Call, Query, typed};
+use crate::issuer_keys;
 use crate::{metrics, tls};
 
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -90,12 +91,18 @@ pub(super) async fn digest(State(app): AppState, call: Call) -> ApiResult<Json<D
 
 /// The subjects of all possible warnings.
 fn warnings_about() -> impl Iterator<Item = &'static str> {
-    Warning::ABOUT.into_iter().chain(health::ABOUT).chain(tls::ABOUT).chain(UPSTREAM_WARNINGS)
+    Warning::ABOUT
+        .into_iter()
+        .chain(health::ABOUT)
+        .chain(tls::ABOUT)
+        .chain(UPSTREAM_WARNINGS)
+        .chain([issuer_keys::ABOUT])
 }
 
 /// The warnings of the replica and of the process. It reads files, so call it on a blocking thread.
 fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
     let of_process = app.health.warnings(&app.metrics.connections, &status.peer_stats, Instant::now());
+    let of_issuers = issuer_keys::warning(&app.service);
     status
         .warnings
         .iter()
@@ -103,6 +110,7 @@ fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
         .chain(of_process)
         .chain(app.transport.warnings())
         .chain(app.upstream.warnings())
+        .chain(of_issuers)
         .collect()
 }
 

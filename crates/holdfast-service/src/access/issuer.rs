@@ -7,12 +7,14 @@ use std::time::Duration;
 
 use holdfast_access::{IdentityToken, IssuerKey};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::metrics::IssuerStatus;
 
 /// After a load that a token has caused, other tokens cause none for so long. Anybody can send tokens.
 const PAUSE: Duration = Duration::from_secs(5);
+/// A request waits for the end of a pause that is this near. Otherwise another node serves it sooner.
+const PAUSE_WAIT_MAX: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 const LOAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits for a load. A node answers every request within 5 s.
@@ -41,17 +43,42 @@ pub(crate) struct Issuer {
 struct State {
     /// None until they were loaded once. A failed load leaves them as they are.
     keys: Option<Arc<[Arc<TrustedKey>]>>,
-    has_failed: bool,
+    /// Why the last load has failed.
+    failure: Option<String>,
+    /// How many loads have ended.
+    loads: u64,
     phase: Phase,
+    /// A token waits for the next load.
+    is_wanted: bool,
+}
+
+impl State {
+    /// Asks for a load, unless one runs or the pause is far from over. Returns whether that is news.
+    fn want_load(&mut self) -> bool {
+        let may_load = match self.phase {
+            Phase::Loading => false,
+            Phase::Waiting { pause_end } => pause_end <= Instant::now() + PAUSE_WAIT_MAX,
+        };
+        may_load && !std::mem::replace(&mut self.is_wanted, true)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Phase {
     #[default]
     Loading,
-    /// Tokens cause no load.
-    Pausing,
-    Idle,
+    Waiting {
+        pause_end: Instant,
+    },
+}
+
+/// Why a token has no signer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoSigner {
+    /// The keys were loaded after the token came, and none has signed it.
+    Unknown,
+    /// The issuer may have a key that this node has not loaded.
+    Undecided,
 }
 
 /// A key that its issuer has, or had.
@@ -75,7 +102,21 @@ impl Issuer {
     pub(crate) fn status(&self) -> IssuerStatus {
         let state = self.state.borrow();
         let keys = state.keys.as_ref().map(|keys| keys.len());
-        IssuerStatus { name: self.name.clone(), keys, has_failed: state.has_failed }
+        IssuerStatus { name: self.name.clone(), keys, has_failed: state.failure.is_some() }
+    }
+
+    /// Why this node can accept no token of the issuer.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let state = self.state.borrow();
+        let cause = match &state.keys {
+            None => state.failure.as_deref()?,
+            Some(keys) if keys.is_empty() => "it publishes no supported key for signatures",
+            Some(_) => return None,
+        };
+        Some(format!(
+            "this node has no key of the issuer {}, and accepts none of its tokens: {cause}",
+            self.name
+        ))
     }
 
     /// The known key that has signed the token.
@@ -85,27 +126,39 @@ impl Issuer {
     }
 
     /// Like [`Issuer::known_signer_of`], but it loads the keys again for an unknown signer, which may be a new key.
-    pub(crate) async fn signer_of(&self, token: &IdentityToken) -> Option<Arc<TrustedKey>> {
+    pub(crate) async fn signer_of(&self, token: &IdentityToken) -> Result<Arc<TrustedKey>, NoSigner> {
+        // A load that has begun already may have missed the token's key.
+        let earlier_loads = {
+            let state = self.state.borrow();
+            state.loads + u64::from(state.phase == Phase::Loading)
+        };
         let mut changes = self.state.subscribe();
-        if let Some(signer) = self.known_signer_of(token) {
-            return Some(signer);
-        }
-        self.state.send_if_modified(|state| {
-            let is_idle = state.phase == Phase::Idle;
-            state.phase = if is_idle { Phase::Loading } else { state.phase };
-            is_idle
-        });
         let found = async {
             loop {
-                let is_loading = changes.borrow_and_update().phase == Phase::Loading;
-                let signer = self.known_signer_of(token);
-                if signer.is_some() || !is_loading {
-                    return signer;
+                let (loads, has_failed) = {
+                    let state = changes.borrow_and_update();
+                    (state.loads, state.failure.is_some())
+                };
+                if let Some(signer) = self.known_signer_of(token) {
+                    return Ok(signer);
+                }
+                if loads > earlier_loads {
+                    return Err(if has_failed { NoSigner::Undecided } else { NoSigner::Unknown });
+                }
+                if !self.request_load_after(loads) {
+                    return Err(NoSigner::Undecided);
                 }
                 changes.changed().await.expect("`self` owns the sender");
             }
         };
-        timeout(WAIT_MAX, found).await.ok()?
+        timeout(WAIT_MAX, found).await.unwrap_or(Err(NoSigner::Undecided))
+    }
+
+    /// Returns whether a further load has ended, runs, or begins soon.
+    fn request_load_after(&self, loads: u64) -> bool {
+        self.state.send_if_modified(|state| state.loads == loads && state.want_load());
+        let state = self.state.borrow();
+        state.loads > loads || state.phase == Phase::Loading || state.is_wanted
     }
 
     /// Keeps the keys up to date. It calls `on_withdrawal` when the issuer no longer has one.
@@ -120,22 +173,24 @@ impl Issuer {
             let interval = source.interval(&self.name);
             let interval = if loaded.is_ok() { interval } else { interval.min(RETRY_INTERVAL) };
             self.report(&loaded);
+            let failure = loaded.as_ref().err().cloned();
             if loaded.is_ok_and(|keys| self.replace_keys(keys)) {
                 on_withdrawal();
             }
-            if is_for_token {
-                self.enter(Phase::Pausing);
-                sleep(PAUSE.min(interval)).await;
-            }
-            self.enter(Phase::Idle);
-            is_for_token =
-                timeout(interval, changes.wait_for(|state| state.phase == Phase::Loading)).await.is_ok();
-            self.enter(Phase::Loading);
+            let pause = if is_for_token { PAUSE.min(interval) } else { Duration::ZERO };
+            let pause_end = Instant::now() + pause;
+            self.state.send_modify(|state| {
+                state.failure = failure;
+                state.loads += 1;
+                state.phase = Phase::Waiting { pause_end };
+            });
+            is_for_token = timeout(interval, changes.wait_for(|state| state.is_wanted)).await.is_ok();
+            sleep_until(pause_end).await;
+            self.state.send_modify(|state| {
+                state.is_wanted = false;
+                state.phase = Phase::Loading;
+            });
         }
-    }
-
-    fn enter(&self, phase: Phase) {
-        self.state.send_modify(|state| state.phase = phase);
     }
 
     /// Logs the first failure and the recovery, not every load.
@@ -156,7 +211,6 @@ impl Issuer {
             }
             Ok(_) | Err(_) => {}
         }
-        self.state.send_modify(|state| state.has_failed = loaded.is_err());
     }
 
     /// Returns whether a key was withdrawn.
@@ -179,7 +233,7 @@ mod tests {
     use std::sync::atomic::AtomicUsize;
 
     use test_issuer::{SigningKey, key_set};
-    use tokio::time::Instant;
+    use tokio::time::sleep;
 
     use super::*;
 
@@ -221,7 +275,7 @@ mod tests {
         let (issuer, source) = (Issuer::new("i"), Source::default());
         source.publish(Some(&[key]));
         let steps = async {
-            assert!(issuer.signer_of(&token(key)).await.is_some());
+            assert!(issuer.signer_of(&token(key)).await.is_ok());
             steps(&issuer, &source).await;
         };
         tokio::select! {
@@ -244,7 +298,7 @@ mod tests {
             source.publish(Some(&[&new]));
             sleep(INTERVAL + 2 * PAUSE).await;
             assert!(of_old.is_withdrawn() && !of_new.is_withdrawn());
-            assert!(issuer.signer_of(&token(&old)).await.is_none());
+            assert_eq!(issuer.signer_of(&token(&old)).await.err(), Some(NoSigner::Unknown));
         })
         .await;
     }
@@ -253,11 +307,27 @@ mod tests {
     async fn tokens_of_unknown_keys_cause_one_load_in_each_pause() {
         with_issuer(&SigningKey::new("known"), async |issuer, source| {
             let unknown = token(&SigningKey::new("unknown"));
-            for _ in 0..99 {
-                assert!(issuer.signer_of(&unknown).await.is_none());
+            let begun = Instant::now();
+            while begun.elapsed() < PAUSE * 3 / 2 {
+                assert!(issuer.signer_of(&unknown).await.is_err());
                 sleep(PAUSE / 50).await;
             }
             assert_eq!(source.loads.load(Relaxed), 1 + 2);
+        })
+        .await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_new_key_is_not_refused_in_the_pause_after_a_token_of_a_dropped_one() {
+        let [known, dropped, new] = ["known", "dropped", "new"].map(SigningKey::new);
+        with_issuer(&known, async |issuer, source| {
+            assert_eq!(issuer.signer_of(&token(&dropped)).await.err(), Some(NoSigner::Unknown));
+            source.publish(Some(&[&new]));
+            let begun = Instant::now();
+            assert_eq!(issuer.signer_of(&token(&new)).await.err(), Some(NoSigner::Undecided));
+            assert_eq!(begun.elapsed(), Duration::ZERO);
+            sleep(PAUSE - PAUSE_WAIT_MAX).await;
+            assert!(issuer.signer_of(&token(&new)).await.is_ok());
         })
         .await;
     }
@@ -268,8 +338,8 @@ mod tests {
         with_issuer(&known, async |issuer, source| {
             source.publish(None);
             let begun = Instant::now();
-            assert!(issuer.signer_of(&token(&new)).await.is_none());
-            assert!(issuer.signer_of(&token(&known)).await.is_some());
+            assert_eq!(issuer.signer_of(&token(&new)).await.err(), Some(NoSigner::Undecided));
+            assert!(issuer.signer_of(&token(&known)).await.is_ok());
             assert_eq!(begun.elapsed(), WAIT_MAX);
             sleep(10 * INTERVAL).await;
             assert!(issuer.status().has_failed && issuer.known_signer_of(&token(&known)).is_some());

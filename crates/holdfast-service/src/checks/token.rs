@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_access::{IdentityToken, TokenFlaw};
 use holdfast_api::latest::ErrorCode;
 
-use crate::access::Revision;
+use crate::access::{NoSigner, Revision};
 use crate::context::{PresentedToken, RequestContext, Verdict};
 use crate::error::{ServiceError, ServiceResult};
 use crate::operation::Operation;
@@ -14,6 +14,9 @@ use crate::operation::Operation;
 /// their place in the queue that way.
 const WAIT_GRACE: Duration = Duration::from_secs(30);
 
+const UNDECIDED: &str = "This node does not know the key of this identity token, and cannot fetch the issuer's keys right \
+                         now. Nothing was done; try again, or ask another node. If it lasts, see the node's log.";
+
 /// Decides on the request's token, unless that is done. It may wait for the issuer's keys.
 pub(super) async fn authenticate(context: &RequestContext, revision: &Revision) -> ServiceResult<()> {
     let Some(presented) = context.unjudged_token() else { return Ok(()) };
@@ -21,16 +24,14 @@ pub(super) async fn authenticate(context: &RequestContext, revision: &Revision) 
     let verdict = match (presented.issuer_in(revision), token.check_form()) {
         (None, _) => Verdict::UnknownIssuer,
         (Some(_), Err(flaw)) => Verdict::Flawed(flaw),
-        (Some(issuer), Ok(())) => {
-            if let Some(signer) = issuer.signer_of(token).await {
+        (Some(issuer), Ok(())) => match issuer.signer_of(token).await {
+            Ok(signer) => {
                 presented.signer.get_or_init(|| signer);
-            } else if issuer.status().keys.is_none() {
-                let detail = "This node has not got the keys of the token's issuer. Its log says why. Nothing was done; \
-                              try again, or ask another node.";
-                return Err(ServiceError::new(ErrorCode::NoLeader, detail));
+                presented.verdict().unwrap_or(Verdict::UnknownSigner)
             }
-            presented.verdict().unwrap_or(Verdict::UnknownSigner)
-        }
+            Err(NoSigner::Unknown) => Verdict::UnknownSigner,
+            Err(NoSigner::Undecided) => return Err(ServiceError::new(ErrorCode::NoLeader, UNDECIDED)),
+        },
     };
     context.0.verdict.get_or_init(|| verdict);
     Ok(())
@@ -58,9 +59,7 @@ pub(super) fn explain(presented: &PresentedToken, verdict: Verdict, revision: Op
                 .into()
         }
         Verdict::UnknownSigner => {
-            "No key that this node has of the issuer has signed this identity token. Get a new \
-                                   token. If the issuer has just changed its keys, try again."
-                .into()
+            "No key that the issuer publishes has signed this identity token. Get a new token.".into()
         }
         Verdict::Flawed(flaw @ TokenFlaw::Expired(_)) => {
             format!(

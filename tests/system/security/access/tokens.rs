@@ -1,5 +1,6 @@
 //! Identity tokens in the place of API keys.
 
+mod github;
 pub(crate) mod issuer;
 mod kubernetes;
 
@@ -132,10 +133,26 @@ async fn a_node_without_the_issuers_keys_asks_for_a_retry_and_serves_other_calle
         secured.bearer(&issuer.token("ci:main", HOUR_S)).send("GET", "/v1/locks/jobs", Value::Null).await;
     assert_eq!(answer.unwrap().status(), 503);
     metric_becomes(&secured, "holdfast_issuer_unreachable", 1).await;
+    let readiness = secured.olga.get("/readyz?verbose&format=text").await.text;
+    assert!(readiness.contains("[!] issuers") && readiness.contains(&issuer.url), "{readiness}");
     secured.key("billing").acquire("jobs-1").await.ok();
     issuer.replace_key("second");
     secured.bearer(&issuer.token("ci:main", HOUR_S)).acquire("jobs-2").await.ok();
     metric_becomes(&secured, "holdfast_issuer_unreachable", 0).await;
+    metric_becomes(&secured, r#"holdfast_warning{about="issuers""#, 0).await;
+}
+
+#[tokio::test]
+async fn a_node_that_cannot_fetch_a_rotated_key_asks_for_a_retry() {
+    let mut issuer = Issuer::start().await;
+    let secured = Secured::with_text(&issuer.section("ci", HOLD)).await;
+    secured.bearer(&issuer.token("ci:main", HOUR_S)).acquire("jobs").await.ok();
+    issuer.replace_key("second");
+    issuer.go_away();
+    let rotated = secured.bearer(&issuer.token("ci:main", HOUR_S));
+    for when in ["after the failed fetch", "in the pause after it"] {
+        assert_eq!(rotated.send("GET", "/v1/whoami", Value::Null).await.unwrap().status(), 503, "{when}");
+    }
 }
 
 #[tokio::test]
