@@ -7,8 +7,7 @@ metadata:
   name: holdfast
   labels: {app.kubernetes.io/name: holdfast}
 data:
-  # A node id belongs to its volume for ever. To replace a lost volume, give the pod an id that was never
-  # used, and `join` in place of `initial_cluster` (docs/operate/kubernetes.md).
+  # A node id belongs to its volume for ever. deploy/kubernetes/replace-volume gives a pod a new one of each.
   holdfast-0.toml: |
     node_id = 1
     initial_cluster = "1=holdfast-0.holdfast-nodes:7201,2=holdfast-1.holdfast-nodes:7201,3=holdfast-2.holdfast-nodes:7201"

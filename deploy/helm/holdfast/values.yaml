@@ -20,6 +20,12 @@ replicas: 3
 # Leave it empty for a new cluster, whose pod N has the node id N + 1. Later it records each change of the members:
 # a pod's number, and its new node id or `removed`. Like {"1": 4} after the volume of pod 1 was lost.
 nodeIds: {}
+# A pod's number, and its leader priority. Like {"2": -1} for a pod in a distant zone, which should vote and not lead.
+leaderPriorities: {}
+
+# A Job that makes Helm wait until the cluster serves, after each installation and upgrade.
+readyHook:
+  enabled: true
 
 resources:
   requests: {cpu: 500m, memory: 512Mi}
@@ -45,6 +51,9 @@ tls:
     enabled: false
     # Like {name: my-ca, kind: ClusterIssuer}. Default: a new CA for this cluster alone.
     issuerRef: {}
+    # Another issuer may mean another CA, which locks out running clients. The chart refuses to move existing certificates
+    # to an issuer unless its name is here.
+    allowSwitchTo: ""
     # More names by which clients reach the nodes.
     extraDnsNames: []
     clusterDomain: cluster.local
@@ -54,7 +63,11 @@ tls:
 accessPolicy: ""
 # Lets the nodes verify the tokens of this Kubernetes cluster's service accounts. It is their `iss`, usually
 # https://kubernetes.default.svc.cluster.local: see kubectl get --raw /.well-known/openid-configuration.
+# It may be a list.
 kubernetesIssuer: ""
+# Other issuers, like {issuer: https://gitlab.example, ca: /etc/gitlab/ca.crt}. `keys` is a URL or a file, and `ca` and
+# `token` are files: mount them with extraVolumes. A public issuer needs no entry.
+issuers: []
 
 redis:
   enabled: false
@@ -62,14 +75,42 @@ redis:
   sentinel:
     enabled: false
     port: 26379
+  # The Redis that this cluster replaces.
+  upstream:
+    # Like rediss://user@redis.example:6379, without the password.
+    url: ""
+    passwordSecret: {name: "", key: password}
+    caSecret: {name: "", key: ca.crt}
 
 backup:
+  # Lets each node write backups to a volume.
   enabled: false
   every: 1h
   keep: 24
   # A volume that all pods can write, like {persistentVolumeClaim: {claimName: backups}}. By default each node writes to
   # its data volume, and its backups are lost with that.
   volume: {}
+  # A CronJob that streams a backup to your command. It does not need backup.enabled.
+  cronJob:
+    enabled: false
+    schedule: "17 * * * *"
+    # An image with /bin/sh and your tool. Default: that of the nodes.
+    image: ""
+    # A shell script, like `rclone rcat "s3:backups/$BACKUP_NAME"`. It gets the backup on standard input.
+    command: ""
+    # A Secret with a certificate that has the right `admin`. Default: the operator's, which only cert-manager renews.
+    certSecret: ""
+    # A run that takes longer fails, so that the next one can begin.
+    activeDeadlineSeconds: 1800
+    env: []
+    envFrom: []
+    volumes: []
+    volumeMounts: []
+    serviceAccountName: ""
+    podLabels: {}
+    resources:
+      requests: {cpu: 50m, memory: 128Mi}
+      limits: {memory: 512Mi}
 
 monitoring:
   # For the Prometheus Operator. An access policy needs a section with the client's certificate, or `metrics = true` in

@@ -26,7 +26,7 @@ def environment():
     atexit.register(stack.close)
     folder = stack.enter_context(tempfile.TemporaryDirectory())
     plane = stack.enter_context(control_plane(Path(folder)))
-    plane.start_controllers("statefulset", "disruption", "serviceaccount")
+    plane.start_controllers("statefulset", "disruption", "serviceaccount", "job", "pvc-protection")
     variables = {**plane.environment, **{f"HELM_{kind}_HOME": folder for kind in ["CACHE", "CONFIG", "DATA"]}}
     definitions = "".join(json.dumps(definition(group, kind)) for group, kinds in CUSTOM.items() for kind in kinds)
     for args in [["create"], ["wait", "--for=condition=established", f"--timeout={PATIENCE_S}s"]]:

@@ -1,6 +1,8 @@
 # Switches on every part of the chart.
 image: {repository: registry.example/holdfast, tag: "1.0", pullSecrets: [registry]}
 replicas: 1
+leaderPriorities: {"0": -1}
+issuers: [{issuer: https://public.example}, {issuer: https://private.example, ca: /etc/holdfast-certs/ca.crt}]
 resources: {limits: {memory: 4Gi}}
 storage: {size: 20Gi, className: fast}
 tls:
@@ -14,6 +16,14 @@ redis: {enabled: true, sentinel: {enabled: true}}
 backup:
   enabled: true
   volume: {persistentVolumeClaim: {claimName: backups}}
+  cronJob:
+    enabled: true
+    command: cat >"/copies/$BACKUP_NAME"
+    env: [{name: TZ, value: UTC}]
+    volumes: [{name: copies, persistentVolumeClaim: {claimName: copies}}]
+    volumeMounts: [{name: copies, mountPath: /copies}]
+    serviceAccountName: backups
+    podLabels: {team: platform}
 monitoring:
   serviceMonitor: {enabled: true, labels: {release: prometheus}}
   alerts: {enabled: true}

@@ -1,27 +1,16 @@
 """The real program gets the rendered settings, with certificates made as the chart asks cert-manager for them."""
 
 import json
-import os
-import re
 import socket
 import ssl
-import subprocess
-import tempfile
-from pathlib import Path
 
-from cluster import EVERYTHING, NamespaceTest, eventually
-from control_plane import free_ports
+from cluster import EVERYTHING, eventually
+from kubelet import KubeletTest
 
-HOLDFAST = os.environ["HOLDFAST_BINARY"]
 USAGES = {"server auth": "serverAuth", "client auth": "clientAuth"}
 
 
-class Program(NamespaceTest):
-    def setUp(self):
-        super().setUp()
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.ports = dict(zip(["7101", "7201", "6379", "26379"], free_ports(4), strict=True))
-
+class Program(KubeletTest):
     def issue(self, name, *options):
         """Writes a folder in the layout of a Secret."""
         (self.folder / name).mkdir()
@@ -38,36 +27,7 @@ class Program(NamespaceTest):
             "-addext", f"subjectAltName={','.join(names)}", "-addext", f"extendedKeyUsage={','.join(usages)}",
             "-addext", "basicConstraints=critical,CA:FALSE",
         )  # fmt: skip
-
-    def run_here(self, *command, env=None):
-        return self.output(subprocess.run(command, cwd=self.folder, env=env, capture_output=True, text=True))
-
-    def local_process(self, pod):
-        """The command and environment of a pod, with folders for its volumes and loopback for its addresses."""
-        (container,) = pod["containers"]
-        volumes = {volume["name"]: volume for volume in pod["volumes"]}
-        mounts = {it["mountPath"]: self.mount(volumes[it["name"]]) for it in container["volumeMounts"]}
-
-        def localize(text):
-            text = text.replace("$(POD_NAME)", "holdfast-0")
-            text = re.sub("|".join(sorted(mounts, key=len, reverse=True)), lambda it: str(mounts[it[0]]), text)
-            return self.on_loopback(text)
-
-        variables = {it["name"]: localize(it["value"]) for it in container["env"] if "value" in it}
-        return [HOLDFAST, *map(localize, container["args"])], variables
-
-    def on_loopback(self, text):
-        return re.sub(r"(\[::\]|holdfast[-\w.$()]*):(\d+)", lambda it: f"127.0.0.1:{self.ports[it[2]]}", text)
-
-    def mount(self, volume):
-        if "secret" in volume:
-            return self.folder / volume["secret"]["secretName"]
-        folder = self.folder / volume["name"]
-        folder.mkdir()
-        if "configMap" in volume:
-            for name, text in self.get("configmap", volume["configMap"]["name"])["data"].items():
-                (folder / name).write_text(self.on_loopback(text))
-        return folder
+        self.kubectl("create", "secret", "generic", spec["secretName"], "--from-file", self.folder / spec["secretName"])
 
     def ping(self, port):
         client = self.folder / "holdfast-client"
@@ -83,17 +43,17 @@ class Program(NamespaceTest):
         for certificate in self.get("certificates")["items"]:
             if not certificate["spec"].get("isCA"):
                 self.issue_as_asked(certificate["spec"])
-        command, variables = self.local_process(self.wait_for_pods(1)["holdfast-0"]["spec"])
-        node = self.enterContext(subprocess.Popen(command, env={**variables, "HOLDFAST_LOG_LEVEL": "error"}))
-        self.addCleanup(node.kill)
+        self.start_nodes(1)
 
-        hooks = self.output(self.call("helm", "get", "hooks", "holdfast"))
-        job = json.loads(self.kubectl("create", "--filename=-", "--output=json", stdin=hooks))
-        command, variables = self.local_process(job["spec"]["template"]["spec"])
-        self.run_here(*command, env=variables)
+        self.kubectl("create", "--filename=-", stdin=self.output(self.call("helm", "get", "hooks", "holdfast")))
+        for hook in ["holdfast-access", "holdfast-ready", "holdfast-test"]:
+            self.output(self.run_pod(hook))
 
-        grant = self.run_here(HOLDFAST, "acquire", "invoices/7", "--json", "--certs", "holdfast-client", env=variables)
+        connection = [f"--endpoints=https://{self.address()}", "--certs=holdfast-client", "--timeout=60s"]
+        grant = self.run_here("holdfast", "acquire", "invoices/7", "--json", *connection)
         self.assertGreater(json.loads(grant)["fence"], 0)
-        self.assertIn("billing", self.run_here(HOLDFAST, "whoami", "--certs", "holdfast-client", env=variables))
-        eventually("there is a backup", lambda: list(self.folder.glob("backups/*.hfbackup")))
-        self.assertEqual([self.ping(self.ports[port]) for port in ["6379", "26379"]], [b"+PONG\r\n"] * 2)
+        self.assertIn("billing", self.run_here("holdfast", "whoami", *connection))
+        status = json.loads(self.run_here("holdfast", "cluster", "status", "--json", *connection))
+        self.assertEqual(status["leader_priorities"], {"1": -1})
+        eventually("there is a backup", lambda: list(self.folder.glob("*/backups/*.hfbackup")))
+        self.assertEqual([self.ping(self.ports["holdfast-0", port]) for port in [6379, 26379]], [b"+PONG\r\n"] * 2)

@@ -61,6 +61,30 @@ class Values(NamespaceTest):
         issuer, _keys, ca, token = setting.split(" ")
         self.assertEqual((issuer, ca, token), ("https://issuer.example", f"ca={mount}/ca.crt", f"token={mount}/token"))
 
+    def node_variables(self):
+        (container,) = self.get("statefulset", "holdfast")["spec"]["template"]["spec"]["containers"]
+        return {it["name"]: it.get("value") for it in container["env"]}
+
+    def test_several_issuers_become_one_option(self):
+        self.helm("kubernetesIssuer={https://a,https://b},issuers[0].issuer=public,issuers[1].issuer=c,issuers[1].keys=/k")
+        entries = self.node_variables()["HOLDFAST_ISSUERS"].split(",")
+        self.assertEqual([entry.split()[0] for entry in entries], ["https://a", "https://b", "c"])
+        self.assertEqual(entries[2], "c keys=/k")
+
+    def test_the_upstream_redis_gets_its_files_from_secrets(self):
+        self.helm("redis.enabled=true")
+        self.assertNotIn("HOLDFAST_REDIS_UPSTREAM", self.node_variables())
+        upstream = {"url": "rediss://me@old:6379", "passwordSecret": {"name": "old", "key": "pw"}, "caSecret": {"name": "ca"}}
+        self.helm("redis.enabled=true", f"--set-json=redis.upstream={json.dumps(upstream)}")
+        variables = self.node_variables()
+        self.assertEqual(variables["HOLDFAST_REDIS_UPSTREAM"], upstream["url"])
+        pod = self.get("statefulset", "holdfast")["spec"]["template"]["spec"]
+        mount = pod["containers"][0]["volumeMounts"][-1]["mountPath"]
+        secrets = [source["secret"] for source in pod["volumes"][-1]["projected"]["sources"]]
+        files = {f"{mount}/{item['path']}": (secret["name"], item["key"]) for secret in secrets for item in secret["items"]}
+        self.assertEqual(files[variables["HOLDFAST_REDIS_UPSTREAM_PASSWORD_FILE"]], ("old", "pw"))
+        self.assertEqual(files[variables["HOLDFAST_REDIS_UPSTREAM_CA_FILE"]], ("ca", "ca.crt"))
+
     def test_wrong_values_are_refused_by_name(self):
         self.assert_refused("replica=5", "replica")
         self.assert_refused("replicas=0", "replicas")
@@ -71,6 +95,10 @@ class Values(NamespaceTest):
         self.assert_refused("kubernetesIssuer=kubernetes.default.svc", "kubernetesIssuer")
         self.assert_refused("redis.sentinel.enabled=true", "redis.enabled")
         self.assert_refused("tls.mode=none,accessPolicy=x", "tls.mode")
+        self.assert_refused("backup.cronJob.enabled=true", "backup.cronJob.command")
+        self.assert_refused("kubernetesIssuer=https://a,issuers[0].issuer=https://a,issuers[0].ca=/c", "twice")
+        self.assert_refused("redis.upstream.url=redis://old:6379", "redis.enabled")
+        self.assert_refused("redis.enabled=true,redis.upstream.url=redis://:secret@old:6379", "passwordSecret")
         self.assert_refused("nodeIds.1=3", "two pods have the node id 3")
 
     def test_other_replicas_are_refused_with_steps_that_work(self):

@@ -9,7 +9,24 @@
 {{- if not (regexMatch "[1-9]" .Values.backup.every) }}
   {{- fail "backup.every must be at least 1s" }}
 {{- end }}
+{{- if and (.Values.backup.cronJob).enabled (not (trim .Values.backup.cronJob.command)) }}
+  {{- fail "backup.cronJob.command is empty: name a command that stores its standard input" }}
+{{- end }}
+{{- $issuers := list }}
+{{- range splitList "," (include "holdfast.issuers" .) }}
+  {{- $issuer := splitList " " . | first }}
+  {{- if has $issuer $issuers }}
+    {{- fail (printf "issuers and kubernetesIssuer name %s twice: keep one entry" $issuer) }}
+  {{- end }}
+  {{- $issuers = append $issuers $issuer }}
+{{- end }}
 {{- with .Values.redis }}
+  {{- if and (.upstream).url (not .enabled) }}
+    {{- fail "redis.upstream needs the Redis port: set redis.enabled to true" }}
+  {{- end }}
+  {{- if and (.upstream).url (not (regexMatch "^rediss?://([^:@]+@)?[^@]+$" .upstream.url)) }}
+    {{- fail "redis.upstream.url must be like redis[s]://[user@]host:port. Put a password into redis.upstream.passwordSecret" }}
+  {{- end }}
   {{- if and .sentinel.enabled (not .enabled) }}
     {{- fail "redis.sentinel needs the Redis port: set redis.enabled to true" }}
   {{- end }}
@@ -17,8 +34,33 @@
     {{- fail "redis.port and redis.sentinel.port are the same: change one of them" }}
   {{- end }}
 {{- end }}
+{{- if .Values.tls.certManager.enabled }}{{ include "holdfast.checkIssuerSwitch" . }}{{ end }}
 {{- include "holdfast.checkNodeIds" . }}
 {{- include "holdfast.checkReplicas" . }}
+{{- end }}
+
+{{/* cert-manager overwrites a Secret of another issuer at once, and the nodes load it without a restart. */}}
+{{- define "holdfast.checkIssuerSwitch" -}}
+{{- $name := include "holdfast.name" . }}
+{{- $manager := .Values.tls.certManager }}
+{{- $wanted := $manager.issuerRef | default (dict "name" (printf "%s-ca" $name)) }}
+{{- $present := ((lookup "cert-manager.io/v1" "Certificate" .Release.Namespace (printf "%s-node" $name)).spec).issuerRef }}
+{{- range $role := list "node" "client" }}
+  {{- with lookup "v1" "Secret" $.Release.Namespace (include "holdfast.secret" (list $ $role)) }}
+    {{- $ofSecret := dict }}
+    {{- $annotations := .metadata.annotations | default dict }}
+    {{- range list "name" "kind" "group" }}{{ $_ := set $ofSecret . (get $annotations (printf "cert-manager.io/issuer-%s" .)) }}{{ end }}
+    {{- $present = $present | default $ofSecret }}
+  {{- end }}
+{{- end }}
+{{- if and $present (ne (include "holdfast.issuerId" $present) (include "holdfast.issuerId" $wanted)) (ne (toString $manager.allowSwitchTo) $wanted.name) }}
+  {{- fail (printf `The cluster's certificates are not from the issuer %s. If that has another CA, running clients are locked out and lose their locks.
+Give it the present CA, or stop all clients (docs/operate/kubernetes.md#certificates). Then set tls.certManager.allowSwitchTo=%s.` $wanted.name $wanted.name) }}
+{{- end }}
+{{- end }}
+
+{{- define "holdfast.issuerId" -}}
+{{ .group | default "cert-manager.io" }}/{{ .kind | default "Issuer" }}/{{ .name }}
 {{- end }}
 
 {{- define "holdfast.checkNodeIds" -}}

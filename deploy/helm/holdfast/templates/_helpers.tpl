@@ -39,7 +39,7 @@ sentinel: {{ int .Values.redis.sentinel.port }}
 {{- end }}
 {{- end }}
 
-{{/* What the pods of the nodes and of the Job have in common. */}}
+{{/* What the pods of the nodes and of the Jobs have in common. */}}
 {{- define "holdfast.podSettings" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -61,8 +61,74 @@ imagePullSecrets:
 {{- define "holdfast.containerSettings" -}}
 image: {{ include "holdfast.image" . }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
+{{ include "holdfast.confinement" . }}
+{{- end }}
+
+{{- define "holdfast.confinement" -}}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The option `issuers` of a node. */}}
+{{- define "holdfast.issuers" -}}
+{{- $entries := list }}
+{{- $ours := .Values.kubernetesIssuer | default list }}
+{{- range kindIs "string" $ours | ternary (list $ours) $ours }}
+  {{- $files := "ca=/etc/holdfast-issuer/ca.crt token=/etc/holdfast-issuer/token" }}
+  {{- $entries = append $entries (printf "%s keys=https://kubernetes.default.svc/openid/v1/jwks %s" . $files) }}
+{{- end }}
+{{- range .Values.issuers }}
+  {{- $entry := .issuer }}
+  {{- range $setting, $value := omit . "issuer" }}{{ $entry = printf "%s %s=%s" $entry $setting $value }}{{ end }}
+  {{- if ne $entry .issuer }}{{ $entries = append $entries $entry }}{{ end }}
+{{- end }}
+{{- join "," $entries }}
+{{- end }}
+
+{{/* The Secrets for the upstream Redis, by the name of their file. */}}
+{{- define "holdfast.upstreamSecrets" -}}
+{{- if (.Values.redis.upstream).url }}
+{{- range $file := list "ca" "password" }}
+{{- $secret := get $.Values.redis.upstream (printf "%sSecret" $file) | default dict }}
+{{- if $secret.name }}
+{{ $file }}: {{ toJson $secret }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A container that calls the cluster with the volume `certs`. The arguments are the root and the timeout. */}}
+{{- define "holdfast.clientSettings" -}}
+{{- $root := first . }}
+{{- include "holdfast.containerSettings" $root }}
+env:
+  - {name: HOLDFAST_ENDPOINTS, value: "{{ include "holdfast.scheme" $root }}://{{ include "holdfast.name" $root }}:7101"}
+  - {name: HOLDFAST_TIMEOUT, value: {{ last . }}}
+  {{- if ne $root.Values.tls.mode "none" }}
+  - {name: HOLDFAST_CERTS, value: /etc/holdfast-certs}
+  {{- end }}
+resources:
+  requests: {cpu: 10m, memory: 32Mi}
+  limits: {memory: 128Mi}
+{{- end }}
+
+{{/* A pod that asks for the cluster's status, which a node's certificate may do under any access policy.
+The arguments are the root, the program's arguments and the timeout. */}}
+{{- define "holdfast.statusPod" -}}
+{{- $root := first . }}
+{{- include "holdfast.podSettings" $root }}
+restartPolicy: Never
+containers:
+  - name: status
+    args: {{ index . 1 }}
+    {{- include "holdfast.clientSettings" (list $root (last .)) | nindent 4 }}
+{{- if ne $root.Values.tls.mode "none" }}
+    volumeMounts:
+      - {name: certs, mountPath: /etc/holdfast-certs, readOnly: true}
+volumes:
+  - name: certs
+    secret: {secretName: {{ include "holdfast.secret" (list $root "node") }}, defaultMode: 0440}
+{{- end }}
 {{- end }}

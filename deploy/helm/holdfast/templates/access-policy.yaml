@@ -28,15 +28,8 @@ spec:
       restartPolicy: Never
       containers:
         - name: apply
-          {{- include "holdfast.containerSettings" . | nindent 10 }}
           args: [access, apply, /etc/holdfast/access.toml]
-          env:
-            - {name: HOLDFAST_ENDPOINTS, value: "https://{{ $name }}:7101"}
-            - {name: HOLDFAST_CERTS, value: /etc/holdfast-certs}
-            - {name: HOLDFAST_TIMEOUT, value: 60s}
-          resources:
-            requests: {cpu: 10m, memory: 32Mi}
-            limits: {memory: 128Mi}
+          {{- include "holdfast.clientSettings" (list . "60s") | nindent 10 }}
           volumeMounts:
             - {name: policy, mountPath: /etc/holdfast, readOnly: true}
             - {name: certs, mountPath: /etc/holdfast-certs, readOnly: true}

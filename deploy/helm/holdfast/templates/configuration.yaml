@@ -11,11 +11,13 @@ metadata:
   name: {{ $name }}
   labels: {{ include "holdfast.selector" . }}
 data:
-  # A node id belongs to its volume for ever. To replace a lost volume, give the pod an id that was never
-  # used, and `join` in place of `initial_cluster` (docs/operate/kubernetes.md).
+  # A node id belongs to its volume for ever. deploy/kubernetes/replace-volume gives a pod a new one of each.
   {{- range $pods }}
   {{ $name }}-{{ . }}.toml: |
     node_id = {{ get $.Values.nodeIds (toString .) | default (add1 .) | int }}
+    {{- with get ($.Values.leaderPriorities | default dict) (toString .) }}
+    leader_priority = {{ int . }}
+    {{- end }}
     {{- /* Once the members have changed, the first list is outdated. A node with data ignores `join`. */}}
     {{- if $.Values.nodeIds }}
     join = "{{ include "holdfast.scheme" $ }}://{{ $name }}:7101"

@@ -2,6 +2,7 @@
 {{- $scheme := include "holdfast.scheme" . -}}
 {{- $hasTls := ne .Values.tls.mode "none" -}}
 {{- $backupVolume := and .Values.backup.enabled .Values.backup.volume -}}
+{{- $upstreamSecrets := include "holdfast.upstreamSecrets" . | fromYaml -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -83,11 +84,14 @@ spec:
             - {name: HOLDFAST_BACKUP_KEEP, value: {{ quote .Values.backup.keep }}}
             - {name: HOLDFAST_BACKUP_DIR, value: {{ if $backupVolume }}/backups{{ else }}/var/lib/holdfast/backups{{ end }}}
             {{- end }}
-            {{- with .Values.kubernetesIssuer }}
-            - name: HOLDFAST_ISSUERS
-              value: >-
-                {{ . }} keys=https://kubernetes.default.svc/openid/v1/jwks
-                ca=/etc/holdfast-issuer/ca.crt token=/etc/holdfast-issuer/token
+            {{- with include "holdfast.issuers" . }}
+            - {name: HOLDFAST_ISSUERS, value: {{ quote . }}}
+            {{- end }}
+            {{- with (.Values.redis.upstream).url }}
+            - {name: HOLDFAST_REDIS_UPSTREAM, value: {{ quote . }}}
+            {{- end }}
+            {{- range $file, $_ := $upstreamSecrets }}
+            - {name: HOLDFAST_REDIS_UPSTREAM_{{ upper $file }}_FILE, value: /etc/holdfast-upstream/{{ $file }}}
             {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -131,6 +135,9 @@ spec:
             {{- if .Values.kubernetesIssuer }}
             - {name: issuer, mountPath: /etc/holdfast-issuer, readOnly: true}
             {{- end }}
+            {{- if $upstreamSecrets }}
+            - {name: upstream, mountPath: /etc/holdfast-upstream, readOnly: true}
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -152,6 +159,15 @@ spec:
             sources:
               - serviceAccountToken: {path: token}
               - configMap: {name: kube-root-ca.crt}
+        {{- end }}
+        {{- with $upstreamSecrets }}
+        - name: upstream
+          projected:
+            defaultMode: 0440
+            sources:
+              {{- range $file, $secret := . }}
+              - secret: {name: {{ quote $secret.name }}, items: [{key: {{ quote $secret.key }}, path: {{ $file }}}]}
+              {{- end }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}

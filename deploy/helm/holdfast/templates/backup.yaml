@@ -1,0 +1,71 @@
+{{- if (.Values.backup.cronJob).enabled }}
+{{- $name := include "holdfast.name" . }}
+{{- $job := .Values.backup.cronJob }}
+{{- $hasTls := ne .Values.tls.mode "none" }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $name }}-backup
+  labels: {{ include "holdfast.selector" . }}
+spec:
+  schedule: {{ quote $job.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      activeDeadlineSeconds: {{ int $job.activeDeadlineSeconds }}
+      template:
+        metadata:
+          labels: {{ merge (dict "app.kubernetes.io/name" (printf "%s-backup" $name)) ($job.podLabels | default dict) | toJson }}
+        spec:
+          {{- include "holdfast.podSettings" . | nindent 10 }}
+          {{- with $job.serviceAccountName }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
+          restartPolicy: Never
+          # The backup is verified first. From a pipe, an upload would store one that was cut short.
+          initContainers:
+            - name: backup
+              args: [cluster, backup, /scratch/backup]
+              {{- include "holdfast.clientSettings" (list . "60s") | nindent 14 }}
+              volumeMounts:
+                - {name: scratch, mountPath: /scratch}
+                {{- if $hasTls }}
+                - {name: certs, mountPath: /etc/holdfast-certs, readOnly: true}
+                {{- end }}
+          containers:
+            - name: upload
+              image: {{ $job.image | default (include "holdfast.image" .) | quote }}
+              {{- include "holdfast.confinement" . | nindent 14 }}
+              command: [/bin/sh, -ec]
+              args:
+                - |
+                  if (set -o pipefail) 2>/dev/null; then set -o pipefail; fi
+                  export BACKUP_NAME="{{ $name }}-$(date -u +%Y%m%dT%H%M%SZ).hfbackup" BACKUP_FILE=/scratch/backup
+                  exec <"$BACKUP_FILE"
+                  {{- /* Kubernetes turns $$ into $. */}}
+                  {{- $job.command | replace "$$" "$$$$" | nindent 18 }}
+              env:
+                - {name: HOME, value: /tmp}
+                {{- with $job.env }}
+                {{- toYaml . | nindent 16 }}
+                {{- end }}
+              envFrom: {{ toJson $job.envFrom }}
+              resources: {{ toJson $job.resources }}
+              volumeMounts:
+                - {name: scratch, mountPath: /scratch, readOnly: true}
+                - {name: tmp, mountPath: /tmp}
+                {{- with $job.volumeMounts }}
+                {{- toYaml . | nindent 16 }}
+                {{- end }}
+          volumes:
+            - {name: scratch, emptyDir: {}}
+            - {name: tmp, emptyDir: {}}
+            {{- if $hasTls }}
+            - name: certs
+              secret: {secretName: {{ $job.certSecret | default (include "holdfast.secret" (list . "operator")) }}, defaultMode: 0440}
+            {{- end }}
+            {{- with $job.volumes }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+{{- end }}

@@ -1,0 +1,58 @@
+"""Nothing replaces the CA of a cluster by accident."""
+
+import json
+from pathlib import Path
+
+from cluster import ROOT
+from kubelet import KubeletTest
+
+MAKE_CERTS = ROOT / "deploy/kubernetes/make-certs"
+MANAGER = "tls.certManager.enabled=true"
+
+
+class Certificates(KubeletTest):
+    def assert_make_certs_refuses(self, folder, text):
+        done = self.try_here(MAKE_CERTS, self.namespace, folder)
+        self.assertEqual((done.returncode, done.stdout), (1, ""))
+        self.assertIn(text, done.stderr)
+
+    def test_make_certs_renews_only_with_the_clusters_ca(self):
+        self.run_here(MAKE_CERTS, self.namespace, "other")
+        self.make_certs()
+        self.assert_make_certs_refuses("other", "another CA than other")
+        self.assert_make_certs_refuses("empty", "empty has no ca.key")
+        self.assertFalse((self.folder / "empty").exists())
+
+        before = self.secret("holdfast-operator")
+        self.make_certs()
+        after = self.secret("holdfast-operator")
+        self.assertEqual(after["ca.crt"], before["ca.crt"])
+        self.assertNotEqual(after["tls.crt"], before["tls.crt"])
+
+        both = before["ca.crt"] + (self.folder / "other/ca.crt").read_text()
+        (self.folder / "ca/ca.crt").write_text(both, newline="\r\n")
+        self.make_certs()
+
+    def test_make_certs_makes_no_ca_if_it_may_not_read_the_secrets(self):
+        original = Path(self.variables["KUBECONFIG"])
+        config = json.loads(original.read_text())
+        config["users"][0]["user"]["as"] = "nobody"
+        self.variables["KUBECONFIG"] = original.with_name("kubeconfig-of-nobody")
+        self.variables["KUBECONFIG"].write_text(json.dumps(config))
+        self.assert_make_certs_refuses("empty", "cannot tell")
+        self.assertIn("kind: Secret", self.run_here(MAKE_CERTS, "--offline", self.namespace))
+
+    def test_each_switch_to_an_issuer_of_cert_manager_must_be_allowed(self):
+        self.make_certs()
+        self.helm()
+        self.assert_refused(MANAGER, "allowSwitchTo=holdfast-ca")
+        ours = f"{MANAGER},tls.certManager.issuerRef.name=ours"
+        self.helm(f"{ours},tls.certManager.allowSwitchTo=ours")
+        self.helm(f"{ours},tls.certManager.issuerRef.kind=Issuer")
+        self.assert_refused(f"{ours},tls.certManager.issuerRef.kind=ClusterIssuer", "allowSwitchTo=ours")
+        self.assert_refused(f"{MANAGER},tls.certManager.allowSwitchTo=ours", "allowSwitchTo=holdfast-ca")
+
+    def test_a_new_installation_takes_the_secrets_that_its_issuer_has_left(self):
+        self.make_certs()
+        self.kubectl("annotate", "secrets", "--all", "cert-manager.io/issuer-name=holdfast-ca", "cert-manager.io/issuer-group=")
+        self.helm(MANAGER)

@@ -1,0 +1,79 @@
+"""deploy/kubernetes/replace-volume, with three real nodes."""
+
+import shutil
+from subprocess import PIPE, STDOUT
+
+from cluster import ROOT, eventually
+from control_plane import PATIENCE_S
+from kubelet import KubeletTest
+
+# Only a kubelet can forward a port.
+KUBECTL = """#!/bin/sh
+[ "$1" = port-forward ] || exec "{kubectl}" "$@"
+echo "Forwarding from {address} -> 7101"
+"""
+
+
+class ReplaceVolume(KubeletTest):
+    def setUp(self):
+        super().setUp()
+        self.make_certs()
+        self.command = [ROOT / "deploy/kubernetes/replace-volume", "--namespace", self.namespace, "holdfast-1"]
+        kubectl = self.folder / "bin/kubectl"
+        kubectl.write_text(KUBECTL.format(kubectl=shutil.which("kubectl"), address=self.address()))
+        kubectl.chmod(0o755)
+
+    def lose(self, pod):
+        self.nodes[pod].kill()
+        self.set_ready(pod, False)
+
+    def claim(self):
+        return self.get("pvc", "data-holdfast-1")["metadata"]
+
+    def assert_replaced_by(self, node_id):
+        self.lose("holdfast-1")
+        fence = self.as_operator("acquire", "db", "--ttl=1h")["fence"]
+        old_claim = self.claim()["uid"]
+        script = self.spawn(*self.command, stdout=PIPE, stderr=STDOUT, text=True)
+
+        def has_new_claim():
+            if script.poll() is not None:
+                self.fail(script.stdout.read())
+            claims = [claim["metadata"]["uid"] for claim in self.get("pvc")["items"]]
+            return len(claims) == 3 and old_claim not in claims
+
+        eventually("the pod has a new volume", has_new_claim)
+        self.start_node(self.pending_pod("holdfast-1"))
+        self.assertIn(f"node {node_id} is a voter", script.communicate(timeout=PATIENCE_S)[0])
+        self.assertEqual(script.returncode, 0)
+        self.assertEqual(self.as_operator("get", "db", pod="holdfast-1")["holders"][0]["fence"], fence)
+        self.assertEqual([member["id"] for member in self.as_operator("cluster", "status")["members"]], [1, 3, node_id])
+
+    def test_a_release_gets_an_id_that_was_never_used_and_keeps_it(self):
+        self.helm()
+        self.start_nodes(3)
+        addresses = [f"--listen={self.address('former')}", f"--peer-listen={self.address('former', 7201)}"]
+        options = ["--node-id=4", "--data-dir=former", "--certs=ca/node", f"--join=https://{self.address()}"]
+        former = self.spawn("holdfast", "serve", "--log-level=error", *options, *addresses)
+        self.as_operator("cluster", "add", "4")
+        former.kill()
+        self.as_operator("cluster", "remove", "4")
+
+        self.assert_replaced_by(5)
+        self.helm("", "--reset-then-reuse-values")
+        self.assertIn("node_id = 5", self.get("configmap", "holdfast")["data"]["holdfast-1.toml"])
+
+    def test_the_plain_manifests_get_a_new_node(self):
+        self.kubectl("apply", "--filename", ROOT / "deploy/kubernetes")
+        self.start_nodes(3)
+        self.assert_replaced_by(4)
+
+    def test_no_volume_is_deleted_while_its_node_answers_or_the_quorum_is_lost(self):
+        self.helm()
+        self.start_nodes(3)
+        before = self.claim()
+        self.assertIn("its volume is not lost", self.try_here(*self.command).stderr)
+        self.lose("holdfast-1")
+        self.lose("holdfast-2")
+        self.assertEqual(self.try_here(*self.command).returncode, 1)
+        self.assertEqual(self.claim(), before)
