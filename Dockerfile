@@ -3,7 +3,7 @@
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 ARG BUILDER_IMAGE=rust:1.95-slim-bookworm
 
-# The final image without the program. It comes first, so that `--target runtime-base` builds nothing else.
+# The final image without its copied files. It comes first, so that `--target runtime-base` builds nothing else.
 FROM ${RUNTIME_IMAGE} AS runtime-base
 # A new named volume takes its owner from the folder it is mounted on: without this the program could not write there.
 RUN install -d -o 65532 -g 65532 -m 0750 /var/lib/holdfast
@@ -27,4 +27,6 @@ COPY . .
 RUN scripts/build-static "${CARGO_PROFILE}" /holdfast
 
 FROM runtime-base AS runtime
+# The public CAs, for the keys of token issuers. The slim image has none.
+COPY --from=builder /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=builder /holdfast /usr/local/bin/holdfast

@@ -10,21 +10,73 @@ permissions:
   contents: read
 
 jobs:
-  test:
+  debian:
+    name: ${{ matrix.name }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: lints
+            stages: format scripts lints
+          - name: rust
+            stages: build tests doctests upgrade chaos
+          - name: simulation
+            stages: simulation planted
+          - name: clients
+            stages: python typescript go java redis
+          - name: deployments
+            stages: openapi helm manifests services
     steps:
       - uses: actions/checkout@v5
         with:
-          # The upgrade tests build the released programs from their commits.
+          # The tests of upgrades need the released commits.
           fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: scripts/ci/in-debian .ci/run --require-docker
+      - uses: actions/cache@v4
+        with:
+          path: target
+          key: ${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/run', 'scripts/ci/*', 'scripts/build-released') }}
+      - run: scripts/ci/in-debian .ci/run ${{ matrix.stages }}
+      - if: always()
+        run: sudo chown --recursive "$USER" target
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs
+          name: logs-${{ matrix.name }}
+          path: target/stages/*.log
+
+  # On the runner's own engine. Under cgroup v2, an engine inside a container cannot limit its containers' memory.
+  docker:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    env:
+      CARGO_INCREMENTAL: "0"
+      CARGO_PROFILE_DEV_DEBUG: "false"
+      STAGES: bases image package compose kubernetes
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The tests of upgrades need the released commits.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: rustup default 1.95
+      - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring mmdebstrap python3-venv
+      - uses: actions/cache@v4
+        with:
+          path: |
+            target
+            ~/.cargo/registry
+          key: docker-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" scripts/test --require-docker ${{ env.STAGES }}
+      - if: always()
+        run: sudo chown --recursive "$USER" target ~/.cargo
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-docker
           path: target/stages/*.log

@@ -24,6 +24,10 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: "17"
       - run: rustup default 1.95 && rustup target add aarch64-unknown-linux-gnu
       - run: sudo scripts/install-deps --cross
       - run: scripts/check-platforms --profile dist arm

@@ -2,6 +2,8 @@
 x-redis: &redis
   HOLDFAST_REDIS_LISTEN: "[::]:6379"
   HOLDFAST_SENTINEL_LISTEN: "[::]:26379"
+  # The Redis that this cluster replaces, if any.
+  HOLDFAST_REDIS_UPSTREAM: ${HOLDFAST_REDIS_UPSTREAM:-}
 
 services:
   n1:

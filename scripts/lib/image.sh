@@ -6,7 +6,7 @@
 source scripts/lib/debian.sh
 
 # The base images, and the packages that each adds to a minimal Debian.
-declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='g++,libc6-dev' [service]='adduser,systemd,systemd-sysv')
+declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='ca-certificates,g++,libc6-dev' [service]='adduser,systemd,systemd-sysv')
 # The stand-ins for the Dockerfile's slim images have few files. Some storage drivers compare all of them at each build step.
 SLIM=(--variant=essential --hook-dir=/usr/share/mmdebstrap/hooks/merged-usr
   --dpkgopt='path-exclude=/usr/share/'{doc,info,lintian,locale,man}'/*')
@@ -96,7 +96,7 @@ import_builder_base() {
 }
 
 # Builds IMAGE from the Dockerfile's stage `runtime-base` and PROGRAM.
-# The Dockerfile's own last stage does nothing else than this COPY. tests/deploy/compose builds all stages.
+# The Dockerfile's own last stage adds only the public CAs to that. tests/deploy/compose builds all stages.
 build_image_around() {
   local image=$1 runtime_base=$2 program=$3
   say "image: the Dockerfile's runtime stage around $program"

@@ -14,3 +14,4 @@ mod registries;
 mod tests_behave;
 mod tour;
 mod versions;
+mod workflow;

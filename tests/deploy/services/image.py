@@ -45,6 +45,9 @@ class Image:
                 run("bwrap", *self.mounts(self.root), "/bin/sh", "-c", argument)
             case "COPY" if argument.startswith("--from=builder /holdfast "):
                 self.program_mount = ["--ro-bind", program, argument.split()[-1]]
+            case "COPY" if argument.startswith("--from=builder /etc/"):
+                _, source, target = argument.split()
+                run("install", "-D", "--mode=644", source, f"{self.root}{target}")
             case "ENV":
                 self.environment.update(pair.split("=", 1) for pair in shlex.split(argument))
             case "USER":

@@ -158,6 +158,24 @@ class ComposeFile(unittest.TestCase):
                 (holder,) = self.holdfast("get", "kept", endpoints=[endpoint])["holders"]
                 self.assertEqual(holder["fence"], grant["fence"])
 
+    def test_a_lost_ca_is_not_replaced_while_the_nodes_have_its_certificates(self):
+        with self.compose_up() as project:
+            authority = (self.certs / "ca.crt").read_text()
+            project.down()
+            shutil.rmtree(project.source_of({"type": "volume", "source": "ca"}))
+            project.up()
+            self.assertEqual(project.services["n1"].run("cat", "/etc/holdfast/certs/ca.crt").strip(), authority.strip())
+            self.assertIn("has lost the CA", project.services["certs"].log.read_text())
+
+    def test_a_node_can_read_the_public_cas(self):
+        with self.compose_up() as project:
+            self.assertIn("BEGIN CERTIFICATE", project.services["n1"].run("cat", "/etc/ssl/certs/ca-certificates.crt"))
+
+    def test_the_upstream_redis_is_passed_to_every_node(self):
+        config = read_config(self.checkout, {"COMPOSE_FILE": WITH_REDIS, "HOLDFAST_REDIS_UPSTREAM": "redis://old:6379"})
+        for name in ["n1", "n2", "n3"]:
+            self.assertEqual(config["services"][name]["environment"]["HOLDFAST_REDIS_UPSTREAM"], "redis://old:6379")
+
     def test_the_redis_ports_grant_a_lock_once_and_the_sentinels_name_a_node(self):
         with self.compose_up(COMPOSE_FILE=WITH_REDIS) as project:
             takes = [self.redis(("127.0.0.1", port), f"SET job {port} NX") for port in [17301, 17302, 17303]]
