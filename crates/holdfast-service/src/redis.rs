@@ -25,6 +25,7 @@ mod sentinel;
 mod state;
 mod step;
 mod takes;
+mod token_expiry;
 mod transaction;
 mod unread;
 pub mod upstream;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use holdfast_tests::{PATIENCE, RedisConnection, Setup, eventually};
+use holdfast_tests::{PATIENCE, RedisConnection, RedisReply, Setup, eventually};
 use holdfast_tls::Certificates;
 use serde_json::json;
 use tokio::net::TcpStream;
@@ -125,10 +125,7 @@ async fn a_connection_outlasts_its_identity_token_only_with_a_new_one() {
     redis.pipeline(&["SET jobs:1 t NX", "GET payroll"]).await.has("[OK, -NOPERM");
     let second = issuer.token(&format!("ci:{}", "long".repeat(1_200)), HOUR_S);
     assert_eq!(redis.call(&["AUTH", "default", &second]).await, "OK");
-    eventually(PATIENCE, "the first token expires", async || {
-        stale.ask("GET jobs:1").await.to_string().starts_with(NO_AUTH).then_some(())
-    })
-    .await;
+    assert_eq!(stale.reply().await, RedisReply::Closed);
     secured.audited(json!({"answer": "forbidden", "route": "redis get", "subject": "ci:main"})).await;
     assert_eq!(redis.ask("DELEX jobs:1 IFEQ t").await, "1");
 }

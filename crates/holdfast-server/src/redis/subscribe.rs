@@ -55,15 +55,21 @@ impl ConnectionState<'_> {
     }
 
     /// Resolves when [`Self::take_messages`] has something. Cancel-safe.
+    /// It also resolves when the connection's token has ended, for which [`Self::take_messages`] closes it.
     pub(super) async fn next_message(&self) {
+        let token_ended = self.redis.token_ended(&self.caller);
         match &self.subscriber {
-            Some(subscriber) => subscriber.next_message().await,
-            None => std::future::pending().await,
+            Some(subscriber) => tokio::select! {
+                () = subscriber.next_message() => {}
+                () = token_ended => {}
+            },
+            None => token_ended.await,
         }
     }
 
     /// The messages that wait. An error comes last if the subscriber has missed some or lost its right.
     pub(super) fn take_messages(&mut self) -> Vec<Reply> {
+        self.must_close |= self.redis.has_token_ended(&self.caller);
         let Some(subscriber) = &self.subscriber else { return Vec::new() };
         let messages = self.redis.take_messages(&self.caller, subscriber);
         self.must_close |= messages.last().is_some_and(Reply::is_error);

@@ -1,0 +1,45 @@
+//! When the identity token of a connection ends.
+//!
+//! A pool replaces a closed connection before it uses it. One that stayed open would fail its next command.
+
+use std::future::pending;
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::caller::RedisCaller;
+use super::state::RedisService;
+use crate::context::{PresentedToken, Verdict};
+
+impl RedisService {
+    /// Whether the caller's token has expired or lost its key, so that its next command would be refused.
+    pub fn has_token_ended(&self, caller: &RedisCaller) -> bool {
+        let verdict = caller.client.token().and_then(PresentedToken::verdict);
+        verdict.is_some_and(|verdict| verdict != Verdict::Valid) && !self.is_known(caller)
+    }
+
+    /// Resolves when [`Self::has_token_ended`]. Cancel-safe.
+    pub async fn token_ended(&self, caller: &RedisCaller) {
+        match caller.client.token() {
+            // Boxed, so that other connections reserve no memory for it.
+            Some(token) => Box::pin(self.watch_token(caller, token)).await,
+            None => pending().await,
+        }
+    }
+
+    async fn watch_token(&self, caller: &RedisCaller, token: &PresentedToken) {
+        let mut revisions = self.service.access.subscribe();
+        loop {
+            let left = token.time_left(Duration::ZERO);
+            if self.has_token_ended(caller) {
+                return;
+            }
+            if left.is_zero() {
+                // A policy that is not enforced still serves the caller.
+                revisions.changed().await.expect("the service owns the sender");
+            } else {
+                let _ = timeout(left, revisions.changed()).await;
+            }
+        }
+    }
+}
