@@ -9,7 +9,7 @@ class Values(NamespaceTest):
     def files(self):
         return self.get("configmap", "holdfast")["data"]
 
-    def test_two_releases_share_a_namespace_and_their_notes_end_at_the_web_page(self):
+    def test_two_releases_share_a_namespace_and_their_notes_end_at_the_console(self):
         notes = self.helm()
         self.assertIn(f"make-certs --name holdfast {self.namespace}", notes)
         self.assertEqual(notes.split()[-1], "https://localhost:7101/ui")
