@@ -1,4 +1,4 @@
-//! The web page, load balancers and unusual HTTP clients.
+//! The console, load balancers and unusual HTTP clients.
 
 mod load_balancers;
 mod page;

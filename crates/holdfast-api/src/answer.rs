@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use utoipa::ToSchema;
 
+use crate::redis::{PlainKey, RedisWaiter};
 use crate::token::Token;
 use crate::upstream::RedisStore;
 
@@ -218,8 +219,18 @@ pub struct Lock {
     pub permits_out: Option<u64>,
     /// The first 100 waiters.
     pub queue: Vec<Waiter>,
-    /// How many wait.
+    /// How many wait in the queue.
     pub queue_length: u64,
+    /// The first 100 clients that wait at the Redis ports. They have no place in the queue.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub redis_waiters: Vec<RedisWaiter>,
+    /// How many clients wait at the Redis ports. Left out if none does.
+    #[serde(default, skip_serializing_if = "crate::body::is_default")]
+    pub redis_waiting: u64,
+    /// The Redis key that blocks the lock although nobody holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub plain_key: Option<PlainKey>,
     /// The number of the last event that this answer reflects.
     pub seq: u64,
     /// True if a stale answer was asked for.
@@ -270,7 +281,7 @@ pub struct HeldBy {
 pub struct Member {
     /// The node's id.
     pub id: u64,
-    /// `leader`, `follower`, `learner` or `candidate`.
+    /// `leader`, `follower`, `learner` or `candidate`; `unknown` if it did not answer.
     pub role: String,
     /// Whether it has a vote.
     pub voter: bool,
@@ -297,6 +308,15 @@ pub struct Member {
     #[serde(default)]
     #[schema(required)]
     pub last_seen_ms: Option<u64>,
+}
+
+/// Where clients reach a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct MemberUrl {
+    /// The node's id.
+    pub id: u64,
+    /// Base URL for clients.
+    pub client_url: String,
 }
 
 /// Cluster versions that a program supports: all from the oldest to the newest.
@@ -345,6 +365,9 @@ pub struct Cluster {
     pub upgrade: Option<Upgrade>,
     /// All members, by id.
     pub members: Vec<Member>,
+    /// Where clients last reached the members that do not answer this node. If it is cut off, they know more.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub last_known_urls: Vec<MemberUrl>,
     /// The health of the cluster.
     #[serde(default)]
     pub health: ClusterHealth,

@@ -145,6 +145,11 @@ pub struct OwnerHolds {
     pub waits_total: u64,
     /// The highest fence of all its holds; null if there is none.
     pub max_fence: Option<u64>,
+    /// How many different Redis connections have taken these holds.
+    #[serde(default)]
+    pub redis_takers: u64,
+    /// How many open Redis connections have this owner. Null unless it has a take that the caller may read.
+    pub redis_connections: Option<u64>,
 }
 
 /// One hold of an owner.

@@ -5,8 +5,8 @@
 pub use crate::access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
 pub use crate::answer::{
     Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, GrantedLock, Health, HeldBy, Holder, LimitSet,
-    Lock, LockList, LockState, Member, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released, ReleasedLock,
-    ReleasedMany, Upgrade, VersionRange, Waiter,
+    Lock, LockList, LockState, Member, MemberUrl, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released,
+    ReleasedLock, ReleasedMany, Upgrade, VersionRange, Waiter,
 };
 pub use crate::body::{BYTE_ORDER_MARK, Field, FieldKind, InvalidArgument, Presence, RequestBody, read_body};
 pub use crate::code::ErrorCode;
@@ -30,14 +30,15 @@ pub use crate::membership::{
 pub use crate::overview::{Activity, AttemptOptions, ClusterEvent, LockDetails, LostHold, StatusEvent};
 pub use crate::prefixes::{ClusterPrefixes, PrefixChange, SetPrefixesRequest, parse_prefix};
 pub use crate::problem::Problem;
+pub use crate::redis::{KeyTotals, PlainKey, RedisClients, RedisOverview, RedisPortStatus, RedisWaiter};
 pub use crate::request::{AcquireRequest, Acquisition, ReleaseRequest, RenewRequest, SetLimitRequest};
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,
 };
 pub use crate::survey::{
-    Durations, HoldSummary, LockSummary, LockTotals, NodeList, NodeReport, Overview, PrefixTotals, Timeline,
-    TimelineStep,
+    Durations, HoldSummary, HostSummary, LockSummary, LockTotals, NodeList, NodeReport, Overview,
+    PrefixTotals, Timeline, TimelineStep,
 };
 pub use crate::token::{Token, TokenError};
 pub use crate::upstream::{

@@ -18,12 +18,14 @@ mod membership;
 mod overview;
 mod prefixes;
 mod problem;
+mod redis;
 mod request;
 mod session;
 mod survey;
 mod token;
 mod upstream;
 mod v0_1;
+mod v0_3;
 mod validate;
 mod watching;
 
@@ -32,3 +34,4 @@ pub use v0_1::{
     AttemptStatus, Cluster, Election, ErrorCode, Grant, GrantMany, HeldBy, Holder, Leader, Lock, LockEvent,
     LockList, PastHold, PastHolds, Problem, SessionInfo, SessionList, SessionSummary, Waiter, Why,
 };
+pub use v0_3::{LockSummary, LockTotals, Overview, OwnerHolds, PrefixTotals};

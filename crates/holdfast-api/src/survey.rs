@@ -13,7 +13,7 @@ pub struct Overview {
     pub totals: LockTotals,
     /// The sessions that hold or wait for them. Without a prefix, also the sessions that have no lock.
     pub sessions: u64,
-    /// The 50 most contended locks.
+    /// The first 50 contended locks: the stuck ones first, by their time without progress.
     pub contended: Vec<LockSummary>,
     /// The first locks in the order that was asked for.
     pub locks: Vec<LockSummary>,
@@ -27,7 +27,13 @@ pub struct Overview {
     pub losses: Vec<LostHold>,
     /// At how many locks a hold expired.
     pub losses_total: u64,
-    /// The last hour by minutes.
+    /// The 50 hosts with the most overdue holds, and then with the most lost ones.
+    #[serde(default)]
+    pub hosts: Vec<HostSummary>,
+    /// How many such hosts there are.
+    #[serde(default)]
+    pub hosts_total: u64,
+    /// The last 60 steps.
     pub timeline: Timeline,
     /// False if refusals or losses of the last hour are missing from the locks and the prefixes.
     pub complete: bool,
@@ -52,7 +58,16 @@ pub struct LockTotals {
     pub held: u64,
     /// Locks that are contended.
     pub contended: u64,
-    /// Waiters.
+    /// Locks that are stuck.
+    #[serde(default)]
+    pub stuck: u64,
+    /// Holds whose renewal is overdue.
+    #[serde(default)]
+    pub overdue: u64,
+    /// Holds without a TTL.
+    #[serde(default)]
+    pub never_expiring: u64,
+    /// Waiters, in the queues and at the Redis ports.
     pub waiting: u64,
     /// Those of the waiters that are candidates of an election whose leader renews.
     pub standby: u64,
@@ -60,6 +75,23 @@ pub struct LockTotals {
     pub refused: u64,
     /// Holds that expired in the last hour.
     pub lost: u64,
+}
+
+/// The overdue and the lost holds of one host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct HostSummary {
+    /// The `HOST` of the owners `HOST:PID`, or else the whole label.
+    pub host: String,
+    /// Its holds whose renewal is overdue.
+    pub overdue: u64,
+    /// When the last of those expires.
+    pub expires_in_ms: Option<u64>,
+    /// The locks whose last loss in the last hour was a hold of this host.
+    pub lost: u64,
+    /// The time since the latest of those losses.
+    pub lost_ms_ago: Option<u64>,
+    /// The first of all these locks, by name.
+    pub first_lock: String,
 }
 
 /// Sums over the locks with one prefix.
@@ -82,7 +114,19 @@ pub struct LockSummary {
     pub hold: Option<HoldSummary>,
     /// Whether it looks like an election.
     pub election: bool,
-    /// Whether a holder has let half of its TTL pass without a renewal.
+    /// Whether it was taken at the Redis port.
+    #[serde(default)]
+    pub redis: bool,
+    /// Whether a Redis key blocks it although nobody holds it.
+    #[serde(default)]
+    pub blocked_by_key: bool,
+    /// The time for which somebody has wanted it since its last grant.
+    #[serde(default)]
+    pub no_progress_ms: u64,
+    /// Whether that time has reached 10 s, or one minute if nobody waits.
+    #[serde(default)]
+    pub stuck: bool,
+    /// Whether the renewal of a hold is overdue. A Redis client that has never renewed is not expected to.
     pub silent: bool,
     /// How many permits there are.
     pub limit: Option<u32>,
@@ -93,7 +137,7 @@ pub struct LockSummary {
     /// Whether somebody waits, was refused in the last 5 minutes, or was refused during the current hold. False for an
     /// election whose leader renews.
     pub contended: bool,
-    /// How many wait.
+    /// How many wait, in the queue and at the Redis ports.
     pub waiting: u64,
     /// How long the first of them has waited.
     pub longest_wait_ms: u64,

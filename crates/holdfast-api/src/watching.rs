@@ -5,6 +5,7 @@ use serde_json::Value;
 use utoipa::ToSchema;
 
 use crate::answer::{Holder, LockState, Mode, Waiter};
+use crate::redis::{PlainKey, RedisWaiter};
 
 /// `data` of one server-sent event. Its `event` is the kind, its `id` the number.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
@@ -157,8 +158,18 @@ pub struct Why {
     pub holders: Vec<Holder>,
     /// The first 100 waiters.
     pub ahead: Vec<Waiter>,
-    /// How many wait.
+    /// How many wait in the queue.
     pub queue_length: u64,
+    /// The first 100 clients that wait at the Redis ports. They have no place in the queue.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub redis_waiters: Vec<RedisWaiter>,
+    /// How many clients wait at the Redis ports. Left out if none does.
+    #[serde(default, skip_serializing_if = "crate::body::is_default")]
+    pub redis_waiting: u64,
+    /// The Redis key that blocks the lock although nobody holds it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub plain_key: Option<PlainKey>,
     /// For how long nobody is granted the lock, after a holder was lost that had asked for a delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]

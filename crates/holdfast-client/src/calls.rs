@@ -13,6 +13,7 @@ pub(crate) mod locks;
 mod overview;
 mod prefixes;
 pub(crate) mod probe;
+mod read;
 pub(crate) mod sessions;
 pub(crate) mod target;
 mod upstream;

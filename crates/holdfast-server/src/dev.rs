@@ -1,4 +1,4 @@
-//! A whole cluster in one process on loopback, for development and tests.
+//! A whole cluster in one process, for development and tests.
 
 mod certs;
 mod stored;
@@ -36,6 +36,8 @@ const PORT_TRIES: usize = 100;
 pub struct DevOptions {
     /// How many nodes, 1 to 99.
     pub nodes: u16,
+    /// The host of the ports for clients, with brackets around an IPv6 address. Peer ports are always on loopback.
+    pub host: String,
     /// Client port of the first node; the others follow, peer ports are 100 above. 0 picks free ports.
     pub base_port: u16,
     /// Where the nodes keep their data, in a folder each; none: a temporary folder, removed at the end.
@@ -52,6 +54,7 @@ impl Default for DevOptions {
     fn default() -> Self {
         Self {
             nodes: 3,
+            host: "localhost".into(),
             base_port: 7101,
             data_dir: None,
             timing: Timing::default(),
@@ -66,6 +69,7 @@ impl Default for DevOptions {
 pub struct DevCluster {
     urls: Vec<String>,
     redis_urls: Vec<String>,
+    is_exposed: bool,
     services: Vec<Arc<Service>>,
     nodes: JoinSet<Result<(), ServeError>>,
     stop: watch::Sender<bool>,
@@ -95,8 +99,9 @@ pub async fn dev_cluster(options: DevOptions) -> Result<DevCluster, ServeError> 
         certs: certs.as_ref().map(|certs| certs.node.clone()),
         ..ServeOptions::default()
     };
+    let is_exposed = !listeners[0].client.local_addr().map_err(no_address)?.ip().is_loopback();
     let nodes = start_all(listeners, &folder, options.timing, &shared).await?;
-    Ok(run_all(nodes, temporary, certs))
+    Ok(DevCluster { is_exposed, ..run_all(nodes, temporary, certs) })
 }
 
 struct Prepared {
@@ -116,30 +121,31 @@ fn prepare(options: &DevOptions) -> Result<Prepared, ServeError> {
     let folder = folder.expect("either a folder was given or a temporary one was made");
     let shape = PortLayout { nodes: options.nodes, base_port: options.base_port };
     shape.check(folder)?;
-    let listeners = listeners(options.nodes, options.base_port)?;
+    let listeners = listeners(&options.host, options.nodes, options.base_port)?;
     shape.save(folder)?;
-    let certs = options.secure.then(|| DevCerts::issue(folder)).transpose();
+    let address = listeners[0].client.local_addr().map_err(no_address)?.ip();
+    let certs = options.secure.then(|| DevCerts::issue(folder, address)).transpose();
     let certs = certs.map_err(|error| ServeError::Refused(error.to_string()))?;
     Ok(Prepared { folder: folder.to_owned(), temporary, listeners, certs })
 }
 
-fn listeners(nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
+fn listeners(host: &str, nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
     let required = (0..nodes).map(|at| match base_port {
-        0 => free_listeners(),
-        base => pair(base.checked_add(at).ok_or_else(no_such_port)?),
+        0 => free_listeners(host),
+        base => pair(host, base.checked_add(at).ok_or_else(no_such_port)?),
     });
     // These come last, so that a free port is none that another node needs.
     let mut all = required.collect::<Result<Vec<_>, _>>()?;
     for (listeners, at) in all.iter_mut().zip(0..) {
         let preferred = |offset: u16| base_port.checked_add(offset + at).filter(|_| base_port != 0);
-        listeners.redis = preferred_or_free(preferred(REDIS_PORT_OFFSET))?;
-        listeners.sentinel = preferred_or_free(preferred(SENTINEL_PORT_OFFSET))?;
+        listeners.redis = preferred_or_free(host, preferred(REDIS_PORT_OFFSET))?;
+        listeners.sentinel = preferred_or_free(host, preferred(SENTINEL_PORT_OFFSET))?;
     }
     Ok(all)
 }
 
-fn preferred_or_free(port: Option<u16>) -> Result<Vec<TcpListener>, ServeError> {
-    let bind_at = |port: u16| bind_optional(Some(&format!("localhost:{port}")));
+fn preferred_or_free(host: &str, port: Option<u16>) -> Result<Vec<TcpListener>, ServeError> {
+    let bind_at = |port: u16| bind_optional(Some(&format!("{host}:{port}")));
     port.and_then(|port| bind_at(port).ok()).map_or_else(|| bind_at(0), Ok)
 }
 
@@ -152,9 +158,9 @@ fn without_optional_ports(
 }
 
 /// Both listeners of the node with this client port.
-fn pair(port: u16) -> Result<Listeners, ServeError> {
+fn pair(host: &str, port: u16) -> Result<Listeners, ServeError> {
     let peer_port = port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port)?;
-    let (client, extra_client) = bind_all(&format!("localhost:{port}"))?;
+    let (client, extra_client) = bind_all(&format!("{host}:{port}"))?;
     Ok(without_optional_ports(client, extra_client, loopback(peer_port)?))
 }
 
@@ -167,10 +173,10 @@ fn no_such_port() -> ServeError {
 }
 
 /// Any free client port whose peer port is free as well.
-fn free_listeners() -> Result<Listeners, ServeError> {
+fn free_listeners(host: &str) -> Result<Listeners, ServeError> {
     let mut last = None;
     for _ in 0..PORT_TRIES {
-        let (client, extra_client) = bind_all("localhost:0")?;
+        let (client, extra_client) = bind_all(&format!("{host}:0"))?;
         let port = client.local_addr().map_err(no_address)?.port();
         match port.checked_add(PEER_PORT_OFFSET).ok_or_else(no_such_port).and_then(loopback) {
             Ok(peer) => return Ok(without_optional_ports(client, extra_client, peer)),
@@ -224,7 +230,7 @@ fn run_all(all: Vec<Node>, temporary: Option<TempDir>, certs: Option<DevCerts>) 
     for node in all {
         nodes.spawn(node.run(stopped.clone()));
     }
-    DevCluster { urls, redis_urls, services, nodes, stop, temporary, certs }
+    DevCluster { urls, redis_urls, is_exposed: false, services, nodes, stop, temporary, certs }
 }
 
 impl DevCluster {
@@ -236,6 +242,11 @@ impl DevCluster {
     /// The URLs of the nodes' Redis ports, then those of their Sentinel ports.
     pub fn redis_urls(&self) -> &[String] {
         &self.redis_urls
+    }
+
+    /// Whether it listens beyond loopback.
+    pub fn is_exposed(&self) -> bool {
+        self.is_exposed
     }
 
     /// An operator's certificate folder, if the cluster is secure. The CA is in the folder above it.
@@ -299,7 +310,7 @@ mod tests {
     #[test]
     fn a_free_port_replaces_a_redis_port_that_is_taken() {
         let port_of = |sockets: &[TcpListener]| sockets[0].local_addr().unwrap().port();
-        let taken = preferred_or_free(None).unwrap();
-        assert_ne!(port_of(&preferred_or_free(Some(port_of(&taken))).unwrap()), port_of(&taken));
+        let taken = preferred_or_free("localhost", None).unwrap();
+        assert_ne!(port_of(&preferred_or_free("localhost", Some(port_of(&taken))).unwrap()), port_of(&taken));
     }
 }

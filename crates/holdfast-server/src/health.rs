@@ -24,6 +24,9 @@ const MEMORY_WARNING_PERCENT: u64 = 80;
 /// The subjects of the warnings that this module reports.
 pub(crate) const ABOUT: [&str; 6] = ["descriptors", "clients", "strangers", "memory", "stalls", "log_lines"];
 
+/// The subjects that a busy machine causes and that heal by themselves. They have a log target of their own.
+const TRANSIENT: [&str; 6] = ["leader", "recovery", "syncs", "lag", "followers", "stalls"];
+
 /// Remembers recent incidents, so that their warnings last for a while.
 #[derive(Debug, Default)]
 pub(crate) struct HealthMonitor {
@@ -180,7 +183,11 @@ pub(crate) type Problems = BTreeMap<(&'static str, &'static str), String>;
 /// Logs what is new and what is over.
 fn log_changes(node_id: u64, before: &Problems, now: &Problems) {
     for ((kind, about), detail) in now.iter().filter(|(key, _)| !before.contains_key(*key)) {
-        tracing::warn!(node_id, about, "{kind}: {detail}");
+        if TRANSIENT.contains(about) {
+            tracing::warn!(target: "holdfast_server::health::transient", node_id, about, "{kind}: {detail}");
+        } else {
+            tracing::warn!(node_id, about, "{kind}: {detail}");
+        }
     }
     for (kind, about) in before.keys().filter(|key| !now.contains_key(*key)) {
         tracing::info!(node_id, about, "{kind}: over");

@@ -9,6 +9,7 @@ mod limits;
 mod pacing;
 mod port;
 mod probe;
+mod proxy;
 mod registry;
 pub(crate) mod sockets;
 #[cfg(test)]

@@ -18,6 +18,7 @@ use holdfast_service::redis::upstream::Upstream;
 use holdfast_service::redis::{RedisAddresses, RedisOptions, RedisService};
 use holdfast_service::{AuditLog, Service};
 use holdfast_tls::Certificates;
+use ipnet::IpNet;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -58,6 +59,7 @@ pub struct Node {
     join: Vec<String>,
     backups: Option<BackupPlan>,
     idle_timeout: Duration,
+    trusted_proxies: Vec<IpNet>,
     probe: AcceptLoopProbe,
     probes: ProbeResponder,
     /// Reload the certificates, serve the health port and follow the keys, until the node is dropped.
@@ -106,7 +108,9 @@ impl Node {
         let redis_sockets = RedisSockets { redis: listeners.redis, sentinel: listeners.sentinel };
         let addresses = redis_sockets.advertised(&config.redis, &client_url);
         let all_bound: Vec<_> = [bound, peer_bound].into_iter().chain(redis_sockets.bound()).collect();
-        let transport = Arc::new(Transport::new(config.tls.clone(), &all_bound));
+        // A development cluster says once, for all its nodes, that it is open.
+        let warned_of = if config.allows_flush { &[] } else { &all_bound[..] };
+        let transport = Arc::new(Transport::new(config.tls.clone(), warned_of));
         let mut tasks = JoinSet::new();
         tasks.spawn(transport.clone().watch_certificates());
         let audit = AuditLog::open(config.node_id, &config.audit).map_err(ServeError::Audit)?;
@@ -190,6 +194,7 @@ impl Node {
             join: config.join,
             backups: config.backups,
             idle_timeout: config.idle_timeout,
+            trusted_proxies: config.redis.trusted_proxies,
             probe,
             probes,
             tasks,
@@ -245,6 +250,7 @@ impl Node {
             probes,
             backups,
             idle_timeout,
+            trusted_proxies,
             tasks: _tasks,
             ..
         } = self;
@@ -257,7 +263,7 @@ impl Node {
             }),
         };
         let listener = Arc::new(Listener {
-            port: Port { protocol, transport: app.transport.clone() },
+            port: Port { protocol, transport: app.transport.clone(), trusted_proxies },
             metrics: app.metrics.connections.clone(),
             waiting: app.waiting.clone(),
             idle_timeout,
@@ -305,7 +311,7 @@ impl Node {
 }
 
 fn http_port(router: Router, transport: &Arc<Transport>) -> Port<Http> {
-    Port { protocol: Http::new(router), transport: transport.clone() }
+    Port { protocol: Http::new(router), transport: transport.clone(), trusted_proxies: Vec::new() }
 }
 
 /// Runs one node until `shutdown` resolves. `join` asks a cluster to admit the node. `accompany` runs alongside once

@@ -35,7 +35,7 @@ impl Protocol for RedisPort {
         connection: &Arc<Connection>,
         stop: &mut watch::Receiver<bool>,
     ) -> Ended {
-        let listed = self.clients.list(connection.peer);
+        let listed = self.clients.list(connection.client_address());
         let _open = self.redis.metrics().connected();
         let state = ConnectionState::new(self, connection, &listed);
         // Some clients connect when their program starts, and send nothing before their first lock.

@@ -58,6 +58,7 @@ fn table() -> Vec<Entry> {
 
         Entry::new(Operation::ListLocks, routes!(overview::list_locks), &[READ]),
         Entry::new(Operation::GetOverview, routes!(overview::get_overview), &[READ]),
+        Entry::new(Operation::GetOverview, routes!(overview::get_redis_overview), &[READ]),
         Entry::new(Operation::ListHolds, routes!(owners::list_holds), &[READ]),
         Entry::new(Operation::GetActivity, routes!(overview::get_activity), &[READ]),
         Entry::new(Operation::GetLockDetails, routes!(overview::get_lock_details), &[READ]),

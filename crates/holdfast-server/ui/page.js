@@ -1,4 +1,4 @@
-// The operators' page: a client of the public HTTP API.
+// The console: a client of the public HTTP API.
 //
 // Data flows one way. The connection and the user's actions change `state`, and `render` draws all of `state`.
 // Every text from the API passes through `foreign`. Every time is a span from the API plus the monotonic clock.
@@ -8,9 +8,10 @@
 import { ACTIONS, followLink, openLink, search, submitEnding, submitKey } from './js/actions.js';
 import { followCluster, reconnect } from './js/connection.js';
 import { byId } from './js/dom.js';
-import { fragment, linked } from './js/links.js';
+import { fragment, readAddress } from './js/links.js';
 import { render } from './js/render.js';
 import { state } from './js/state.js';
+import { prepareCharts } from './js/views/charts.js';
 import { renderEnding } from './js/views/end_form.js';
 
 function handleClick(event) {
@@ -30,16 +31,20 @@ function handleKey(event) {
 }
 
 function start() {
+  let typing;
   const forms = {
     'sign-in': submitKey,
     'end-form': submitEnding,
-    search: () => byId('find').value && openLink(fragment('lock', byId('find').value)),
+    search() {
+      clearTimeout(typing);
+      if (byId('find').value) openLink(fragment('lock', byId('find').value));
+    },
   };
   document.addEventListener('submit', (event) => {
     event.preventDefault();
     forms[event.target.id]();
   });
-  let typing;
+
   byId('find').addEventListener('input', () => {
     clearTimeout(typing);
     typing = setTimeout(search, 250);
@@ -52,7 +57,9 @@ function start() {
   document.addEventListener('visibilitychange', reconnect);
   document.addEventListener('visibilitychange', render);
   window.addEventListener('hashchange', followLink);
-  state.selected = linked();
+  Object.assign(state, readAddress());
+  byId('find').value = state.find;
+  prepareCharts();
   setInterval(() => document.hidden || render(), 1000);
   render();
   followCluster();

@@ -16,6 +16,7 @@ mod operation;
 mod operations;
 mod overview;
 pub mod redis;
+mod redis_clients;
 mod service;
 mod token_hashes;
 
@@ -27,7 +28,7 @@ pub use error::{ServiceError, ServiceResult};
 /// Backups as files, and what is made of them while no node runs.
 pub use holdfast_replica::backup;
 pub use holdfast_replica::requests::{Consistency, Delivery};
-pub use metrics::{MetricWriter, ServiceMetrics};
+pub use metrics::{MetricWriter, REDIS_WARNINGS, ServiceMetrics};
 pub use operation::{Operation, Requires, Scope};
 pub use operations::{Include, ListOrder, LockInfo, StateLock, Update};
 pub use overview::{Sample, Selection};

@@ -15,6 +15,7 @@ mod node;
 mod overview;
 mod owners;
 mod prefixes;
+mod redis_overview;
 mod sessions;
 mod survey;
 mod terraform;

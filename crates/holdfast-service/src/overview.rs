@@ -1,4 +1,4 @@
-//! Results that all viewers of the web page share: scans of the table, and samples of the cluster's status.
+//! Results that all viewers of the console share: scans of the table, and samples of the cluster's status.
 
 mod cluster_log;
 mod cluster_status;
@@ -9,7 +9,7 @@ mod selection;
 use std::time::Duration;
 
 use holdfast_api::latest::NodeReport;
-use holdfast_core::{Survey, SurveyQuery};
+use holdfast_core::{KeyPrefixes, NameRange, Progress, Survey, SurveyQuery};
 use holdfast_replica::requests::Consistency;
 use holdfast_replica::start::NodeReplica;
 use holdfast_tls::Certificates;
@@ -30,6 +30,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct Overview {
     pub(crate) scans: Scans<(SurveyQuery, Consistency), Surveyed>,
+    pub(crate) key_scans: Scans<(Vec<NameRange>, String), KeyPrefixes>,
+    /// Those for the metrics, which must not wait for viewers.
+    pub(crate) progress_scans: Scans<(), Vec<Progress>>,
     pub(crate) refusals: Refusals,
     pub(crate) cluster: watch::Sender<ClusterLog>,
     pub(crate) nodes: watch::Sender<Vec<NodeReport>>,
@@ -54,7 +57,7 @@ impl Overview {
             let status = replica.cluster().await;
             self.nodes.send_replace(status.members.iter().filter_map(node_report).collect());
             let sample = Sample {
-                cluster: cluster_status(status),
+                cluster: cluster_status(status, &self.cluster.borrow()),
                 access_revision: replica.access().revision,
                 certificates: expiries.iter().map(|expiry| (expiry.file.to_owned(), expiry.at)).collect(),
             };

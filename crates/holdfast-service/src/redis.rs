@@ -30,11 +30,12 @@ mod transaction;
 mod unread;
 pub mod upstream;
 mod usage;
+mod waiters;
 
 pub use holdfast_core::keys::KEY_BYTES_DEFAULT;
 
 pub use self::batch::BATCH_LEN_MAX;
-pub use self::caller::{RedisCaller, Request};
+pub use self::caller::{RedisCaller, Request, owner_of};
 pub use self::channels::{Subscriber, Topic};
 pub use self::job::Answered;
 pub use self::key_listeners::Watches;

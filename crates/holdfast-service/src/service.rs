@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
+use futures_util::FutureExt;
 use holdfast_api::latest::JoinRequest;
 use holdfast_replica::network::PeerStats;
-use holdfast_replica::requests::{Consistency, NodeStatus, Vitals};
+use holdfast_replica::requests::{Consistency, NodeStatus, Vitals, Warning};
 use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, open};
 use holdfast_tls::{Certificates, NodeTls};
 use tokio::sync::Semaphore;
@@ -18,6 +19,7 @@ use crate::context::{Client, RequestContext};
 use crate::error::ServiceResult;
 use crate::metrics::{LockMetrics, RedisMetrics};
 use crate::overview::Overview;
+use crate::redis_clients::RedisClients;
 
 /// How many threads may read the data directory for requests. A hung disk must leave threads for metrics and probes.
 const DISK_READERS_MAX: usize = 16;
@@ -31,6 +33,7 @@ pub struct Service {
     pub(crate) overview: Overview,
     pub(crate) lock_metrics: Arc<LockMetrics>,
     pub(crate) redis_metrics: Arc<RedisMetrics>,
+    pub(crate) redis_clients: Arc<RedisClients>,
     pub(crate) backups: Arc<BackupStats>,
     /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
     pub(crate) token_searches: Arc<Semaphore>,
@@ -48,11 +51,13 @@ impl Service {
     pub async fn open(options: NodeOptions, audit: AuditLog) -> Result<Self, OpenError> {
         let tls = options.tls.clone();
         let replica = open(options).await?;
+        let redis_metrics = Arc::<RedisMetrics>::default();
         Ok(Self {
             access: Arc::new(AccessControl::new(replica.clone(), tls.as_ref().map(NodeTls::mode), audit)),
             overview: Overview::default(),
             lock_metrics: Arc::new(LockMetrics::new(replica.metric_prefixes().clone())),
-            redis_metrics: Arc::default(),
+            redis_clients: Arc::new(RedisClients::new(replica.node_id(), redis_metrics.clone())),
+            redis_metrics,
             backups: Arc::default(),
             token_searches: Arc::new(Semaphore::new(1)),
             certificates: tls.as_ref().map(NodeTls::certificates).cloned(),
@@ -74,6 +79,7 @@ impl Service {
             self.access.run(),
             self.overview.sample(&self.replica, self.certificates.as_ref()),
             self.overview.refusals.report(&self.replica),
+            self.redis_clients.follow_members(&self.replica),
             backups
         );
         std::future::pending().await
@@ -111,6 +117,13 @@ impl Service {
     /// This node's state, without a call to a peer.
     pub fn status(&self) -> NodeStatus {
         self.replica.status()
+    }
+
+    /// What is wrong with this node's Redis port.
+    pub fn redis_warnings(&self) -> Vec<Warning> {
+        // A stale read never waits.
+        let bytes = self.replica.read(Consistency::Stale, |table, _| table.key_usage().bytes).now_or_never();
+        self.redis_metrics.warnings(bytes.and_then(Result::ok).unwrap_or(0))
     }
 
     /// Updates what this node reports to the members. Each warning has a subject and a text. Call it once a second.

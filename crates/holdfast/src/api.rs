@@ -1,6 +1,7 @@
 //! What all commands share that call the API: their arguments, the client, and the printing of an answer.
 
 mod args;
+mod filter;
 
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use serde::de::DeserializeOwned;
 pub(crate) use self::args::{
     ClientArgs, ConnectionArgs, CredentialArgs, OutputArgs, ReadArgs, parse_list_limit,
 };
+pub(crate) use self::filter::FilterArgs;
 use crate::output;
 use crate::output::exit::{Failure, UNREACHABLE};
 use crate::output::outage;
@@ -33,16 +35,7 @@ pub(crate) fn read<T, U: DeserializeOwned>(
     how: &OutputArgs,
     text: impl Fn(&U) -> String,
 ) -> Result<(), Failure> {
-    answer_or(future, how, text, "--stale reads the last state that one node knows")
-}
-
-/// Like [`answer`], but offers an `alternative` in an outage.
-pub(crate) fn answer_or<T, U: DeserializeOwned>(
-    future: impl Future<Output = Result<Answer<T>, CallError>>,
-    how: &OutputArgs,
-    text: impl Fn(&U) -> String,
-    alternative: &str,
-) -> Result<(), Failure> {
+    let alternative = "--stale reads the last state that one node knows";
     call(future, how, text)?.map_err(|error| match &error {
         CallError::Unanswered(unanswered) => {
             Failure::new(UNREACHABLE, outage::message(unanswered, Some(alternative)))

@@ -5,16 +5,16 @@ use crate::locks::lock::Lock;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
 use crate::views::filter::Filter;
+use crate::views::keys::PlainKey;
 use crate::views::scan::{Entry, Holder, LockScan};
 
 /// A refusal makes a lock contended for this long, and beyond that while the hold that caused it lasts.
-const RECENT_REFUSAL_MS: u64 = 5 * 60_000;
+pub(super) const RECENT_REFUSAL_MS: u64 = 5 * 60_000;
 
 /// What locks are sorted by. Ties are in the order of the names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Order {
-    /// The contended locks first: by their waiters, plus one for each doubling of the refusals during the current hold.
-    /// Then by how long the first of those has been blocked, by refusals, and by time waited.
+    /// The stuck locks first, then the other contended ones: by time without progress, then by waiters and by refusals.
     #[default]
     Contention,
     /// Byte by byte.
@@ -40,7 +40,7 @@ pub enum Order {
 pub struct Demand {
     /// Whether somebody waits or was refused lately. The candidates of an election whose leader renews do not count.
     pub is_contended: bool,
-    /// Present waiters.
+    /// Present waiters, in the queue and at the Redis ports.
     pub waiters: u64,
     /// How long the first of them has waited.
     pub longest_wait_ms: u64,
@@ -50,8 +50,10 @@ pub struct Demand {
     pub refused: u64,
     /// Refusals since the oldest current hold began, however long ago.
     pub refused_during_hold: u64,
-    /// The time since the first waiter came, or since the first of those refusals.
-    pub blocked_ms: u64,
+    /// The time for which somebody has wanted it since its last grant.
+    pub no_progress_ms: u64,
+    /// Holds whose renewal is overdue.
+    pub overdue: u64,
     /// Expired holds.
     pub lost: u64,
 }
@@ -67,8 +69,10 @@ pub struct LockRow {
     pub hold: Option<HoldRow>,
     /// Whether it looks like an election.
     pub is_election: bool,
-    /// Whether a holder has let half of its TTL pass without a renewal.
-    pub is_silent: bool,
+    /// Whether it was taken at the Redis port.
+    pub is_take: bool,
+    /// The key that blocks it.
+    pub plain_key: Option<PlainKey>,
     /// The permits that are out, and the limit.
     pub permits: Option<(u64, u32)>,
     /// For how long nobody is granted it.
@@ -103,43 +107,51 @@ impl LockScan {
         let mut demand = Demand {
             waited_ms: past.waits.map_or(0, |tally| tally.total(now)),
             lost: past.losses.map_or(0, |tally| tally.total(now)),
+            overdue: self.overdue(entry).count() as u64,
             ..Demand::default()
         };
-        for waiting_ms in self.waiters(entry).map(|waiter| now.since(waiter.waiting.since)) {
+        for (_, waiting_ms) in self.waits(entry) {
             demand.waiters += 1;
             demand.longest_wait_ms = demand.longest_wait_ms.max(waiting_ms);
             demand.waited_ms = demand.waited_ms.saturating_add(waiting_ms);
         }
-        (demand.is_contended, demand.blocked_ms) = (demand.waiters > 0, demand.longest_wait_ms);
+        demand.is_contended = demand.waiters > 0;
         if let Some(refusals @ Tally { last_at, note, .. }) = past.refusals {
             demand.refused = refusals.total(now);
             if entry.holders().next().is_some_and(|oldest| Some(oldest.fence) == note.blocker) {
                 demand.refused_during_hold = note.streak.0;
-                demand.blocked_ms = demand.blocked_ms.max(now.since(note.streak.1));
             }
             demand.is_contended |= demand.refused_during_hold > 0 || now.since(*last_at) < RECENT_REFUSAL_MS;
         }
         if demand.is_contended && entry.lock.is_some_and(is_election) {
-            demand.is_contended = self.is_silent(entry);
+            demand.is_contended = demand.overdue > 0;
+        }
+        if demand.is_contended {
+            demand.no_progress_ms = self.no_progress_ms(entry, &demand);
         }
         demand
     }
 
-    /// Clients renew after a third of the TTL. After half of it, a renewal is overdue.
-    fn is_silent(&self, entry: &Entry<'_>) -> bool {
-        let mut spans = entry.holders().filter(|holder| holder.should_renew).filter_map(|it| self.span(&it));
-        spans.any(|span| span.left_ms(self.now) < span.ttl.ms() / 2)
+    /// The owner of each hold whose renewal is overdue, and what is left of its lease.
+    pub(super) fn overdue<'a>(
+        &'a self,
+        entry: &Entry<'a>,
+    ) -> impl Iterator<Item = (&'a Owner, u64)> + use<'a> {
+        entry.holders().filter_map(|holder| {
+            let span = self.span(&holder)?;
+            let left_ms = span.left_ms(self.now);
+            (left_ms < holder.renewal.overdue_below_ms(span.ttl)).then_some((holder.owner, left_ms))
+        })
     }
 
     /// `position` counts the entries in the order of their names.
     pub(super) fn rank(&self, order: Order, entry: &Entry<'_>, demand: &Demand, position: u64) -> Rank {
-        let Demand { waiters, longest_wait_ms, waited_ms, refused, blocked_ms, .. } = *demand;
+        let Demand { waiters, longest_wait_ms, waited_ms, refused, no_progress_ms, .. } = *demand;
         let if_held = |value: Option<u64>| value.map_or([0; 4], |value| [1, value, 0, 0]);
         match order {
-            // A client that polls is refused many times, and a client that waits stands in the queue once.
             Order::Contention if demand.is_contended => {
-                let pollers = demand.refused_during_hold.saturating_add(1).ilog2();
-                [1 + waiters + u64::from(pollers), blocked_ms, refused, waited_ms]
+                let kept_out = waiters.max(demand.refused_during_hold.min(1));
+                [1 + u64::from(demand.is_stuck()), no_progress_ms, kept_out, refused]
             }
             Order::Contention => [0, 0, refused, waited_ms],
             Order::Name => [!position, 0, 0, 0],
@@ -171,7 +183,8 @@ impl LockScan {
             holders: entry.holders().count() as u64,
             hold: entry.holders().find(|holder| filter.is_owner(holder.owner)).map(hold),
             is_election: entry.lock.is_some_and(is_election),
-            is_silent: self.is_silent(entry),
+            is_take: entry.take.is_some(),
+            plain_key: self.plain_key(entry),
             permits: entry.lock.and_then(|lock| Some((lock.permits_out(), lock.extras.limit?))),
             delay_ms: entry.lock.and_then(Lock::delayed_until).map(|until| until.since(now)),
             demand,

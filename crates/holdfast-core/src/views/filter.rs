@@ -1,6 +1,7 @@
 //! Which locks a scan is about.
 
 use crate::values::owner::Owner;
+use crate::views::hosts::covers_owner;
 
 /// A contiguous range of lock names.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,8 +48,14 @@ pub struct Criteria {
     pub search: Option<String>,
     /// A holder with this label. `HOST` also matches `HOST:PID`.
     pub owner: Option<Owner>,
-    /// A present waiter.
+    /// A present waiter, in the queue or at a Redis port.
     pub is_waited_for: bool,
+    /// A hold whose renewal is overdue.
+    pub is_overdue: bool,
+    /// A hold without a TTL.
+    pub never_expires: bool,
+    /// See [`crate::Demand::is_stuck`].
+    pub is_stuck: bool,
 }
 
 /// Ranges of names, and criteria.
@@ -92,10 +99,7 @@ impl Filter {
 
     /// Whether this is the owner that is asked for, if one is.
     pub(crate) fn is_owner(&self, owner: &Owner) -> bool {
-        self.criteria.owner.as_ref().is_none_or(|wanted| {
-            let rest = owner.as_str().strip_prefix(wanted.as_str());
-            rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
-        })
+        self.criteria.owner.as_ref().is_none_or(|wanted| covers_owner(wanted.as_str(), owner.as_str()))
     }
 
     /// Whether something that an owner did with a lock is asked for.

@@ -6,6 +6,7 @@ use crate::keys::space::{KeyUsage, TakeView, Takes, left_ms};
 use crate::table::LockTable;
 use crate::time::epoch::Epoch;
 use crate::time::units::ClusterTime;
+use crate::transactions::entry::Entry;
 use crate::transactions::key::DATABASES;
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
@@ -15,7 +16,26 @@ use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 use crate::views::locks::HolderView;
 
+/// A Redis key that was never taken, such as a counter. It blocks the lock of its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PlainKey {
+    /// What is left of its TTL, if it has one.
+    pub expires_in_ms: Option<u64>,
+}
+
+impl PlainKey {
+    pub(super) fn of(entry: &Entry, now: ClusterTime) -> Option<Self> {
+        let expires_in_ms = entry.deadline().map(|deadline| left_ms(Some(deadline), now));
+        entry.take.is_none().then_some(Self { expires_in_ms })
+    }
+}
+
 impl LockTable {
+    /// The plain key that blocks a lock. `now` is as for [`LockTable::view`].
+    pub fn plain_key(&self, lock: &LockName, now: ClusterTime) -> Option<PlainKey> {
+        PlainKey::of(self.keys.of_lock(lock)?, now.max(self.now))
+    }
+
     /// Starts a draft in constant time. `now` is as for [`LockTable::view`], and `bytes_max` limits all keys together.
     pub fn draft(&self, now: ClusterTime, bytes_max: u64) -> Draft {
         let now = now.max(self.now);

@@ -1,6 +1,6 @@
 //! Walks over all locks on a copy of the table, so that grants go on meanwhile.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use imbl::OrdMap;
@@ -9,24 +9,32 @@ use triomphe::Arc;
 use crate::activity::by_lock::Tally;
 use crate::activity::recent::{Activity, Lost, Refused};
 use crate::events::history::EventHistory;
-use crate::keys::space::{TakeView, Takes};
+use crate::keys::space::{Entries, TakeView, Takes};
 use crate::locks::lock::Lock;
 use crate::locks::presence::Nodes;
 use crate::locks::waiter::Waiter;
 use crate::sessions::session::Session;
 use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseSpan};
-use crate::time::units::ClusterTime;
+use crate::time::units::{ClusterTime, Ttl};
+use crate::transactions::key::Key;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
 use crate::values::text::LockName;
 use crate::views::filter::{Filter, NameRange};
+use crate::views::keys::PlainKey;
+use crate::views::progress::{RedisWaiter, RedisWaiters};
+
+/// A TTL that is set this soon after a take belongs to the take, as with `SETNX` and `EXPIRE`.
+const FIRST_TTL_WITHIN_MS: u64 = 1_000;
 
 /// A copy of the table that shares its memory.
 #[derive(Debug)]
 pub struct LockScan {
     locks: OrdMap<LockName, Arc<Lock>>,
     takes: Takes,
+    pub(super) keys: Entries,
+    redis_waiters: RedisWaiters,
     nodes: Nodes,
     pub(super) sessions: OrdMap<SessionId, Session>,
     pub(super) activity: Activity,
@@ -42,13 +50,14 @@ pub(super) struct Entry<'a> {
     pub(super) name: &'a str,
     pub(super) lock: Option<&'a Lock>,
     /// The key of the Redis port that is taken under this name.
-    take: Option<TakeView<'a>>,
+    pub(super) take: Option<TakeView<'a>>,
     pub(super) past: Past<'a>,
 }
 
-/// The counts of one lock.
+/// The counts of one lock, and the Redis clients that it has refused and that still wait.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Past<'a> {
+    pub(super) redis_waiters: &'a [RedisWaiter],
     pub(super) refusals: Option<&'a Tally<Refused>>,
     pub(super) losses: Option<&'a Tally<Lost>>,
     pub(super) waits: Option<&'a Tally<()>>,
@@ -62,8 +71,35 @@ pub(super) struct Holder<'a> {
     pub(super) granted_at: ClusterTime,
     /// None if the hold does not expire.
     pub(super) lease: Option<Lease>,
-    /// Whether half of the TTL without a renewal is a bad sign.
-    pub(super) should_renew: bool,
+    pub(super) renewal: Renewal,
+}
+
+/// When a holder is expected to renew.
+#[derive(Clone, Copy)]
+pub(super) enum Renewal {
+    Never,
+    /// As Holdfast's clients do.
+    AfterOneThird,
+    /// The latest that Redis libraries do it, if they renew at all.
+    AfterTwoThirds,
+}
+
+impl Renewal {
+    /// Most Redis clients never renew. Only one that has done so is expected to go on.
+    fn of_take(take: &TakeView<'_>) -> Self {
+        let first_deadline = take.granted_at.after(take.ttl.ms() + FIRST_TTL_WITHIN_MS);
+        let is_ttl_exact = take.ttl.ms() < u64::from(Ttl::MAX_MS);
+        if is_ttl_exact && take.deadline > Some(first_deadline) { Self::AfterTwoThirds } else { Self::Never }
+    }
+
+    /// The renewal is overdue once less than this is left of the lease.
+    pub(super) fn overdue_below_ms(self, ttl: Ttl) -> u64 {
+        match self {
+            Self::Never => 0,
+            Self::AfterOneThird => ttl.ms() / 2,
+            Self::AfterTwoThirds => ttl.ms() / 4,
+        }
+    }
 }
 
 /// The holds and waits of one owner.
@@ -81,6 +117,8 @@ pub struct Attempts {
     pub highest_fence: Option<Fence>,
     /// How many holds and waits were left out because their lock is not allowed.
     pub skipped: u64,
+    /// The Redis connections that have taken those holds.
+    pub takers: BTreeSet<u64>,
 }
 
 impl LockTable {
@@ -89,6 +127,8 @@ impl LockTable {
         LockScan {
             locks: self.locks.clone(),
             takes: self.takes(),
+            keys: self.keys.entries.clone(),
+            redis_waiters: RedisWaiters::new(),
             nodes: self.cluster.nodes.clone(),
             sessions: self.sessions.live().clone(),
             activity: self.activity.clone(),
@@ -107,25 +147,45 @@ impl<'a> Entry<'a> {
             fence: take.fence,
             granted_at: take.granted_at,
             lease: take.deadline.map(|deadline| Lease::Own { ttl: take.ttl, deadline }),
-            should_renew: true,
+            renewal: Renewal::of_take(&take),
         });
         let holds = self.lock.into_iter().flat_map(|lock| lock.holders.iter()).map(|hold| Holder {
             owner: &hold.owner,
             fence: hold.fence,
             granted_at: hold.granted_at,
             lease: Some(hold.lease),
-            should_renew: !hold.is_releasing() && hold.options().is_none_or(|it| it.max_hold_ms().is_none()),
+            renewal: match hold.is_releasing() || hold.options().is_some_and(|it| it.max_hold_ms().is_some())
+            {
+                true => Renewal::Never,
+                false => Renewal::AfterOneThird,
+            },
         });
         holds.chain(take)
     }
 
     /// Whether it is held, waited for or delayed.
     pub(super) fn is_in_use(&self) -> bool {
-        self.take.is_some() || self.lock.is_some_and(|lock| !lock.is_unused() || lock.is_delayed())
+        self.take.is_some()
+            || !self.past.redis_waiters.is_empty()
+            || self.lock.is_some_and(|lock| !lock.is_unused() || lock.is_delayed())
+    }
+
+    pub(super) fn never_expires(&self) -> bool {
+        self.take.is_some_and(|take| take.deadline.is_none())
     }
 }
 
 impl LockScan {
+    /// Counts these clients as waiters too.
+    #[must_use]
+    pub fn with_redis_waiters(self, redis_waiters: RedisWaiters) -> Self {
+        Self { redis_waiters, ..self }
+    }
+
+    pub(super) fn plain_key(&self, entry: &Entry<'_>) -> Option<PlainKey> {
+        PlainKey::of(self.keys.get(&Key::unchecked(entry.name.as_bytes()))?, self.now)
+    }
+
     /// The number of the last event that the copy includes.
     pub fn seq(&self) -> u64 {
         self.events.seq()
@@ -167,6 +227,8 @@ impl LockScan {
             let name = || LockName::new(entry.name).expect("a scan has valid names only");
             for hold in holds {
                 found.holds_total += 1;
+                let take = entry.take.and_then(|take| self.keys.get(take.key)?.take.as_ref());
+                found.takers.extend(take.map(|take| take.connection));
                 found.highest_fence = found.highest_fence.max(Some(hold.fence));
                 found
                     .holds
@@ -196,12 +258,15 @@ impl LockScan {
         let criteria = &filter.criteria;
         let has_owner = || {
             let holders = entry.holders().map(|holder| holder.owner);
-            let waiters = self.waiters(entry).map(|waiter| &waiter.owner);
+            let waiters = self.waits(entry).map(|(owner, _)| owner);
             let refused = entry.past.refusals.map(|last| &last.note.owner);
             let lost = entry.past.losses.map(|last| &last.note.owner);
             holders.chain(waiters).chain(refused).chain(lost).any(|owner| filter.finds(owner.as_str()))
         };
-        (!criteria.is_waited_for || self.waiters(entry).next().is_some())
+        (!criteria.is_waited_for || self.waits(entry).next().is_some())
+            && (!criteria.is_overdue || self.overdue(entry).next().is_some())
+            && (!criteria.never_expires || entry.never_expires())
+            && (!criteria.is_stuck || self.demand(entry).is_stuck())
             && (criteria.owner.is_none() || entry.holders().any(|holder| filter.is_owner(holder.owner)))
             && (filter.finds(entry.name) || has_owner())
     }
@@ -221,6 +286,10 @@ impl LockScan {
         }
         for (name, tally) in within(&self.activity.waits.locks, range, from) {
             past.entry(name).or_default().waits = Some(tally);
+        }
+        let waited_for = self.redis_waiters.range::<str, _>((from, Bound::Unbounded));
+        for (name, waiters) in waited_for.take_while(|(name, _)| range.contains(name.as_str())) {
+            past.entry(name.as_str()).or_default().redis_waiters = waiters;
         }
         let (mut locks, mut past) =
             (within(&self.locks, range, from).peekable(), past.into_iter().peekable());
@@ -243,7 +312,13 @@ impl LockScan {
         })
     }
 
-    /// The present waiters, in order.
+    /// Who waits in the queue or at a Redis port, and for how long.
+    pub(super) fn waits<'a>(&'a self, entry: &Entry<'a>) -> impl Iterator<Item = (&'a Owner, u64)> + use<'a> {
+        let queued = self.waiters(entry).map(|waiter| (&waiter.owner, self.now.since(waiter.waiting.since)));
+        queued.chain(entry.past.redis_waiters.iter().map(|waiter| (&waiter.owner, waiter.waiting_ms)))
+    }
+
+    /// The present waiters of the queue, in order.
     pub(super) fn waiters<'a>(&'a self, entry: &Entry<'a>) -> impl Iterator<Item = &'a Waiter> + use<'a> {
         let is_present = |at| self.nodes.is_present(at, self.applied_at);
         let waiters = entry.lock.into_iter().flat_map(Lock::waiters);

@@ -8,6 +8,7 @@ use crate::activity::series::{Counts, MINUTE_MS};
 use crate::values::ids::SessionId;
 use crate::views::contention::{Demand, LockRow, Order, Rank};
 use crate::views::filter::Filter;
+use crate::views::hosts::{HostRow, Hosts};
 use crate::views::scan::{Entry, LockScan};
 use crate::views::timeline::{LossRow, Losses, RANKED_MAX, Timeline};
 
@@ -20,6 +21,8 @@ pub struct SurveyQuery {
     pub parent: String,
     /// Which locks [`Survey::locks`] has.
     pub page: SurveyPage,
+    /// The step of [`Survey::timeline`]: a multiple of [`crate::STEP_MS`], up to a minute.
+    pub step_ms: u64,
 }
 
 /// One page of an order.
@@ -59,7 +62,11 @@ pub struct Survey {
     pub losses: Vec<LossRow>,
     /// How many locks had a loss.
     pub losses_total: u64,
-    /// The last hour by minutes.
+    /// The hosts with the most overdue holds, and then with the most losses.
+    pub hosts: Vec<HostRow>,
+    /// How many such hosts there are.
+    pub hosts_total: u64,
+    /// The last 60 steps. They are minutes if the filter needs the counts by lock.
     pub timeline: Timeline,
 }
 
@@ -82,11 +89,20 @@ pub struct Totals {
     pub refused: u64,
     /// Expired holds in the last hour.
     pub lost: u64,
+    /// Locks that are stuck.
+    pub stuck: u64,
+    /// Holds whose renewal is overdue.
+    pub overdue: u64,
+    /// Holds without a TTL.
+    pub never_expiring: u64,
 }
 
 impl Totals {
     fn add(&mut self, entry: &Entry<'_>, demand: &Demand) {
         self.locks += 1;
+        self.stuck += u64::from(demand.is_stuck());
+        self.overdue += demand.overdue;
+        self.never_expiring += u64::from(entry.never_expires());
         self.held += u64::from(entry.holders().next().is_some());
         self.waited_for += u64::from(demand.waiters > 0);
         self.contended += u64::from(demand.is_contended);
@@ -100,7 +116,8 @@ impl Totals {
 impl LockScan {
     /// Looks at every lock that passes the filter.
     pub fn survey(&self, query: &SurveyQuery) -> Survey {
-        let SurveyQuery { filter, parent, page } = query;
+        let SurveyQuery { filter, parent, page, step_ms } = query;
+        let mut hosts = Hosts::default();
         let (mut contended, mut locks) = (Top::new(RANKED_MAX), Top::new(page.limit + 1));
         let (mut totals, mut children) = (Totals::default(), Children::of(parent));
         let Losses { latest: losses, locks: losses_total, timeline: mut by_lock } = self.losses(filter);
@@ -113,6 +130,7 @@ impl LockScan {
             }
             totals.add(&entry, &demand);
             children.add(&entry, &demand);
+            self.add_to_hosts(&mut hosts, filter, &entry, &demand);
             if demand.is_contended {
                 contended.offer(self.rank(Order::Contention, &entry, &demand, 0), entry);
             }
@@ -133,6 +151,7 @@ impl LockScan {
         let Counts { refusals: refused, losses: lost, .. } = timeline.total();
         let rows = |entries: &[Entry<'_>]| entries.iter().map(|entry| self.row(filter, entry)).collect();
         let (locks, (prefixes, prefixes_total)) = (locks.finish(), children.finish());
+        let (hosts, hosts_total) = hosts.finish();
         Survey {
             totals: Totals { refused, lost, ..totals },
             sessions: (sessions.len() + self.other_sessions(filter, &sessions)) as u64,
@@ -144,7 +163,28 @@ impl LockScan {
             prefixes_total,
             losses,
             losses_total,
-            timeline,
+            hosts,
+            hosts_total,
+            timeline: self.counted_timeline(filter, *step_ms).unwrap_or(timeline),
+        }
+    }
+
+    fn add_to_hosts<'a>(
+        &'a self,
+        hosts: &mut Hosts<'a>,
+        filter: &Filter,
+        entry: &Entry<'a>,
+        demand: &Demand,
+    ) {
+        if demand.overdue > 0 {
+            for (owner, left_ms) in self.overdue(entry).filter(|(owner, _)| filter.is_owner(owner)) {
+                hosts.add_overdue(owner.as_str(), entry.name, left_ms);
+            }
+        }
+        if let Some(last) =
+            entry.past.losses.filter(|last| demand.lost > 0 && filter.is_owner(&last.note.owner))
+        {
+            hosts.add_lost(last.note.owner.as_str(), entry.name, self.now.since(last.last_at));
         }
     }
 

@@ -2,8 +2,8 @@
 
 use holdfast_core::{
     ClusterTime, ClusterVersion, Criteria, EVENTS_KEPT, Fence, Filter, HOUR_MS, LOCKS_COUNTED_MAX, LockName,
-    LockRow, LockTable, NameRange, Op, Order, Owner, RefusalReport, SnapshotReader, Survey, SurveyPage,
-    SurveyQuery,
+    LockRow, LockTable, MINUTE_MS, NameRange, Op, Order, Owner, RefusalReport, SnapshotReader, Survey,
+    SurveyPage, SurveyQuery, covers_owner, host_of,
 };
 
 use crate::action::{ALICE, BOB, CAROL, acquire, release};
@@ -16,6 +16,7 @@ fn query(prefix: &str, criteria: Criteria) -> SurveyQuery {
     SurveyQuery {
         filter: Filter::new(vec![NameRange::Prefix(prefix.into())], criteria),
         parent: prefix.into(),
+        step_ms: MINUTE_MS,
         page: SurveyPage { order: Order::Contention, is_reversed: false, after: None, limit: 3 },
     }
 }
@@ -119,26 +120,73 @@ fn a_refusal_keeps_a_lock_contended_until_the_hold_that_caused_it_ends() {
     story.refuses(0, acquire(BOB, "nightly"));
     story.leap(5 * HOUR_MS);
     let later = survey(&story, "");
-    assert_eq!((later.totals.refused, later.contended[0].demand.blocked_ms), (0, 5 * HOUR_MS));
+    assert_eq!((later.totals.refused, later.contended[0].demand.refused_during_hold), (0, 1));
+    assert_eq!(later.totals.stuck, 0, "one lost race is no trouble");
     story.releases(5 * HOUR_MS, release(ALICE, "nightly"));
     story.grants(5 * HOUR_MS, acquire(BOB, "nightly"));
     assert_eq!(survey(&story, "").totals.contended, 0);
 }
 
 #[test]
-fn ten_waiters_rank_above_one_poller_and_that_above_one_waiter() {
+fn one_waiter_of_a_hung_holder_ranks_above_a_long_queue_that_moves() {
     let mut story = Story::at_version_3();
-    for name in ["one", "polled", "ten"] {
-        story.grants(0, acquire(ALICE, name));
-    }
-    story.queues(0, acquire(BOB, "one").wait_ms(9_000));
-    for n in 0..100 {
-        story.refuses(n, acquire(BOB, "polled"));
-    }
+    story.grants(0, acquire(ALICE, "busy").ttl_ms(DAY_MS));
+    story.grants(0, acquire(ALICE, "hung").ttl_ms(DAY_MS));
     for n in 0..10 {
-        story.queues(100, acquire(BOB, "ten").token(&n.to_string()).wait_ms(9_000));
+        story.queues(0, acquire(BOB, "busy").token(&n.to_string()).wait_ms(60_000));
     }
-    assert_eq!(names(&survey(&story, "").contended), ["ten", "polled", "one"]);
+    story.queues(5_000, acquire(BOB, "hung").wait_ms(60_000));
+    story.releases(20_000, release(ALICE, "busy"));
+    let survey = survey(&story, "");
+    assert_eq!((names(&survey.contended), survey.totals.stuck), (vec!["hung", "busy"], 1));
+    let progress = story.table.scan(story.table.now()).progress(1, |_| 0)[0];
+    assert_eq!((progress.no_progress_ms, progress.longest_wait_ms), (15_000, 20_000));
+}
+
+#[test]
+fn a_hold_that_refuses_one_run_after_another_is_stuck_until_the_runs_stop() {
+    let mut story = Story::at_version_3();
+    story.grants(0, acquire(ALICE, "cron").ttl_ms(DAY_MS));
+    for (at, stuck) in [(0, 0), (20_000, 0), (MINUTE_MS, 1)] {
+        story.refuses(at, acquire(BOB, "cron"));
+        assert_eq!(survey(&story, "").totals.stuck, stuck, "{at}");
+    }
+    story.leap(HOUR_MS);
+    assert_eq!(survey(&story, "").totals.stuck, 0);
+}
+
+#[test]
+fn a_dead_host_is_one_row_before_and_after_its_holds_expire() {
+    let mut story = Story::at_version_3();
+    for n in 0..100 {
+        story.grants(
+            0,
+            acquire(ALICE, &format!("job/{n}")).owner(["web-1:7", "web-1:8"][n % 2]).ttl_ms(10_000),
+        );
+    }
+    for (at, overdue, lost) in [(6_000, 100, 0), (11_000, 0, 100)] {
+        story.tick(at);
+        let survey = survey(&story, "");
+        let rows: Vec<_> = survey.hosts.iter().map(|row| (&*row.host, row.overdue, row.lost)).collect();
+        assert_eq!((rows, survey.totals.overdue), (vec![("web-1", overdue, lost)], overdue));
+    }
+}
+
+#[test]
+fn the_colons_of_an_ipv6_address_do_not_end_a_host() {
+    for (label, host) in [
+        ("web-1:42:7", "web-1"),
+        ("redis@10.0.0.1", "redis@10.0.0.1"),
+        ("redis@2001:db8::5", "redis@2001:db8::5"),
+        ("redis@::1", "redis@::1"),
+        ("2001:db8::5:54321", "2001:db8::5"),
+        ("[2001:db8::5]:42", "[2001:db8::5]"),
+    ] {
+        assert_eq!((host_of(label), covers_owner(host, label)), (host, true));
+    }
+    for part in ["redis@2001", "redis@2001:db8", "redis@2001:db8::5"] {
+        assert!(!covers_owner(part, "redis@2001:db8::5:1"), "{part}");
+    }
 }
 
 #[test]

@@ -163,7 +163,7 @@ impl<R: Runtime> Leadership<R> {
         };
         if leader == self.node {
             return match self.leading() {
-                Some(_) if !self.has_quorum(&metrics) => Leader::Nobody("this node leads without a majority"),
+                Some(_) if !self.has_quorum(&metrics) => Leader::Nobody("this node has lost its majority"),
                 Some(leading) => Leader::Me(leading),
                 None => Leader::Nobody("this node has just been elected"),
             };

@@ -23,9 +23,13 @@ impl<R: Runtime> Replica<R> {
     ///
     /// # Errors
     /// If the node cannot get a read index.
-    pub async fn history(&self, lock: LockName) -> Result<LockHistory<R>, Unanswered> {
+    pub async fn history(
+        &self,
+        lock: LockName,
+        consistency: Consistency,
+    ) -> Result<LockHistory<R>, Unanswered> {
         let look = |table: &holdfast_core::LockTable, _| table.event_history();
-        let replicated = self.read(Consistency::Linearizable, look).await?;
+        let replicated = self.read(consistency, look).await?;
         Ok(LockHistory { replica: self.clone(), lock, replicated })
     }
 }

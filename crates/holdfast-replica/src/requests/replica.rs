@@ -77,10 +77,15 @@ impl<R: Runtime> Replica<R> {
         Ok(C::reply(answer).expect("the rules give each command one of its own answers"))
     }
 
+    /// Estimates the cluster time without a call to the leader, for metrics. The time of an idle table stands still.
+    pub fn estimated_now(&self) -> ClusterTime {
+        self.0.consensus.leadership.estimated_now(&self.0.effects.progress.get())
+    }
+
     /// Estimates the remaining lease in thousandths of its TTL, for metrics. `None` for unknown holds and those of
     /// sessions.
     pub fn lease_margin(&self, place: &Place) -> Option<u64> {
-        let now = self.0.consensus.leadership.estimated_now(&self.0.effects.progress.get());
+        let now = self.estimated_now();
         let (left_ms, ttl) = self.0.consensus.machine.read(|state| state.table.lease_left(place, now))?;
         Some((left_ms * 1_000 / ttl.ms()).min(1_000))
     }

@@ -118,6 +118,8 @@ pub struct ServeOptions {
     pub redis_upstream_ca_file: Option<PathBuf>,
     /// `HOST:PORT` that clients reach the Redis port by.
     pub redis_advertise: Option<String>,
+    /// `ADDRESS,NETWORK,…`: who may send a PROXY header to the Redis port and the Sentinel port.
+    pub redis_trusted_proxies: Option<String>,
     /// `HOST:PORT` for clients of Redis Sentinel.
     pub sentinel_listen: Option<String>,
     /// `HOST:PORT` that clients reach the Sentinel port by.
@@ -180,6 +182,7 @@ impl ServeOptions {
             redis_upstream_ca_file: self.redis_upstream_ca_file.or(fallback.redis_upstream_ca_file),
             redis_listen: given(self.redis_listen).or(fallback.redis_listen),
             redis_advertise: given(self.redis_advertise).or(fallback.redis_advertise),
+            redis_trusted_proxies: given(self.redis_trusted_proxies).or(fallback.redis_trusted_proxies),
             sentinel_listen: given(self.sentinel_listen).or(fallback.sentinel_listen),
             sentinel_advertise: given(self.sentinel_advertise).or(fallback.sentinel_advertise),
             redis_max_memory: given(self.redis_max_memory).or(fallback.redis_max_memory),
@@ -259,6 +262,7 @@ impl ServeOptions {
                     advertise: host_port("sentinel_advertise", self.sentinel_advertise)?,
                 },
                 given(self.redis_max_memory),
+                given(self.redis_trusted_proxies),
             )?,
             allows_flush: false,
         })

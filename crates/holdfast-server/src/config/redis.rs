@@ -1,8 +1,9 @@
 //! The options of the Redis port and the Sentinel port.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use holdfast_service::redis::KEY_BYTES_DEFAULT;
+use ipnet::IpNet;
 
 use super::ConfigError;
 
@@ -13,6 +14,8 @@ pub struct RedisConfig {
     pub redis: PortConfig,
     /// The Sentinel port.
     pub sentinel: PortConfig,
+    /// Who may send a PROXY header to these ports.
+    pub trusted_proxies: Vec<IpNet>,
     /// The limit of all keys together, in bytes.
     pub key_bytes_max: u64,
 }
@@ -31,6 +34,7 @@ impl RedisConfig {
         redis: PortConfig,
         sentinel: PortConfig,
         memory: Option<String>,
+        proxies: Option<String>,
     ) -> Result<Self, ConfigError> {
         if sentinel.listen.is_some() && redis.listen.is_none() {
             let what =
@@ -38,8 +42,19 @@ impl RedisConfig {
             return Err(ConfigError::new("redis_listen", what));
         }
         let key_bytes_max = memory.as_deref().map(parse_size).transpose()?.unwrap_or(KEY_BYTES_DEFAULT);
-        Ok(Self { redis, sentinel, key_bytes_max })
+        let proxies =
+            proxies.iter().flat_map(|list| list.split(',')).map(str::trim).filter(|text| !text.is_empty());
+        let trusted_proxies = proxies.map(parse_network).collect::<Result<_, _>>()?;
+        Ok(Self { redis, sentinel, trusted_proxies, key_bytes_max })
     }
+}
+
+fn parse_network(text: &str) -> Result<IpNet, ConfigError> {
+    let address = |_| text.parse().map(|address: IpAddr| address.to_canonical().into());
+    let what = format_args!(
+        "must be IP addresses or networks with commas between them, like 10.0.0.9,10.1.0.0/16, got `{text}`"
+    );
+    text.parse().or_else(address).map_err(|_| ConfigError::new("redis_trusted_proxies", what))
 }
 
 fn parse_size(text: &str) -> Result<u64, ConfigError> {
@@ -91,6 +106,9 @@ mod tests {
     #[test]
     fn a_sentinel_port_needs_a_redis_port() {
         let sentinel = PortConfig { listen: Some("localhost:26379".into()), advertise: None };
-        assert_eq!(RedisConfig::new(PortConfig::default(), sentinel, None).unwrap_err().key, "redis_listen");
+        assert_eq!(
+            RedisConfig::new(PortConfig::default(), sentinel, None, None).unwrap_err().key,
+            "redis_listen"
+        );
     }
 }

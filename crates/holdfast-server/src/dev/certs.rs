@@ -1,5 +1,6 @@
 //! The certificates of `holdfast dev --secure`.
 
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use holdfast_tls::{Authority, CA_KEY, FolderError, Subject, Validity};
@@ -14,7 +15,7 @@ pub(super) struct DevCerts {
 
 impl DevCerts {
     /// Issues new certificates. A data directory that is used again keeps its CA.
-    pub(super) fn issue(data_dir: &Path) -> Result<Self, FolderError> {
+    pub(super) fn issue(data_dir: &Path, address: IpAddr) -> Result<Self, FolderError> {
         let folder = data_dir.join("certs");
         let folder = std::path::absolute(&folder).unwrap_or(folder);
         let ca = match folder.join(CA_KEY).exists() {
@@ -22,8 +23,9 @@ impl DevCerts {
             false => Authority::create(&folder, Validity::days(3_650))?,
         };
         let certs = Self { node: folder.join("node"), operator: folder.join("operator") };
+        let address = address.to_string();
         for (subject, folder) in
-            [(Subject::node("node", &[]), &certs.node), (Subject::operator("dev"), &certs.operator)]
+            [(Subject::node("node", &[&address]), &certs.node), (Subject::operator("dev"), &certs.operator)]
         {
             ca.issue(&subject.expect("the names are valid"), Validity::days(365), folder)?;
         }

@@ -1,4 +1,4 @@
-//! Lets the web page of one member use the other members, so that it goes on when its own node dies.
+//! Lets the console of one member use the other members, so that it goes on when its own node dies.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -25,7 +25,7 @@ pub(crate) struct Route {
     pub(crate) operation: Option<Operation>,
     pub(crate) schemes: Schemes,
     pub(crate) body_len_max: usize,
-    /// Whether it serves a file of the web page.
+    /// Whether it serves a file of the console.
     pub(crate) is_page_file: bool,
 }
 

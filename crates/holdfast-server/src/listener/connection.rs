@@ -16,6 +16,8 @@ use super::waiting::{Waiting, WaitingConnections};
 pub(crate) struct Connection {
     /// None if the client disconnected before it was accepted.
     pub(crate) peer: Option<SocketAddr>,
+    /// The client that a trusted proxy has named.
+    pub(super) proxied: OnceLock<Box<SocketAddr>>,
     pub(crate) port: PortKind,
     /// Set by a TLS handshake, with the client's certificate if it has shown one.
     pub(super) tls: OnceLock<Option<Box<AcceptedCertificate>>>,
@@ -46,6 +48,11 @@ pub(crate) enum PortKind {
 impl Connection {
     pub(crate) fn of(stream: &TcpStream, port: PortKind) -> Self {
         Self { peer: stream.peer_addr().ok(), port, ..Self::default() }
+    }
+
+    /// The address of the client, also behind a trusted proxy.
+    pub(crate) fn client_address(&self) -> Option<SocketAddr> {
+        self.proxied.get().map(|address| **address).or(self.peer)
     }
 
     pub(crate) fn is_health_port(&self) -> bool {

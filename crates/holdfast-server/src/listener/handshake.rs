@@ -47,12 +47,12 @@ pub(super) async fn accept(
             return Some(Box::new(stream));
         }
         Ok(Err((error, mut stream))) => {
-            transport.handshake_failed(connection.peer, checks.explain(&error));
+            transport.handshake_failed(connection.client_address(), checks.explain(&error));
             // A TLS 1.3 client already sends its request. Closing now would reset the connection and hide the alert.
             let _ = stream.shutdown().await;
             let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
         }
-        Err(_) => transport.handshake_failed(connection.peer, None),
+        Err(_) => transport.handshake_failed(connection.client_address(), None),
     }
     None
 }

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use ipnet::IpNet;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
 
-use super::connection::Connection;
-use super::handshake;
+use super::connection::{Connection, PortKind};
+use super::{handshake, proxy};
 use crate::tls::Transport;
 
 /// What is spoken on a client's connection.
@@ -40,15 +41,27 @@ pub(crate) enum Ended {
 pub(crate) struct Port<P> {
     pub(crate) protocol: P,
     pub(crate) transport: Arc<Transport>,
+    /// Who may send a PROXY header to the Redis port and the Sentinel port.
+    pub(crate) trusted_proxies: Vec<IpNet>,
 }
 
 impl<P: Protocol> Port<P> {
     pub(super) async fn serve(
         &self,
-        stream: TcpStream,
+        mut stream: TcpStream,
         connection: &Arc<Connection>,
         stop: &mut watch::Receiver<bool>,
     ) -> Ended {
+        if self.is_from_trusted_proxy(connection) {
+            let header = tokio::select! {
+                header = Box::pin(proxy::read_header(&mut stream)) => header,
+                () = stop_requested(stop) => return Ended::Closed,
+            };
+            let Ok(client) = header else { return Ended::Malformed };
+            if let Some(client) = client {
+                connection.proxied.get_or_init(|| Box::new(client));
+            }
+        }
         if self.transport.tls.is_some() {
             let is_tls = tokio::select! {
                 biased;
@@ -61,6 +74,12 @@ impl<P: Protocol> Port<P> {
             }
         }
         self.protocol.serve(stream, connection, stop).await
+    }
+
+    fn is_from_trusted_proxy(&self, connection: &Connection) -> bool {
+        let Some(address) = connection.peer.map(|peer| peer.ip().to_canonical()) else { return false };
+        matches!(connection.port, PortKind::Redis | PortKind::Sentinel)
+            && self.trusted_proxies.iter().any(|network| network.contains(&address))
     }
 
     async fn serve_tls(

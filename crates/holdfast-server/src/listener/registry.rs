@@ -94,7 +94,7 @@ impl ConnectionRegistry {
                 let Err(reason) = certificate.check(now) else { return true };
                 task.abort();
                 tracing::warn!(
-                    client = connection.peer.map(|address| address.to_string()),
+                    client = connection.client_address().map(|address| address.to_string()),
                     "client connection closed: {reason}"
                 );
                 false

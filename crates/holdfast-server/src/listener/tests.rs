@@ -32,7 +32,11 @@ async fn any_protocol_is_served_counted_and_drained() {
     let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let (address, metrics) = (socket.local_addr().unwrap(), Arc::<ConnectionMetrics>::default());
     let listener = Arc::new(Listener {
-        port: Port { protocol: Echo, transport: Arc::new(Transport::new(None, &[])) },
+        port: Port {
+            protocol: Echo,
+            transport: Arc::new(Transport::new(None, &[])),
+            trusted_proxies: Vec::new(),
+        },
         metrics: metrics.clone(),
         waiting: Arc::default(),
         idle_timeout: Duration::from_secs(600),

@@ -7,7 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use holdfast_api::latest::RedisClients;
+use holdfast_service::redis::owner_of;
 use tokio::sync::Notify;
+
+/// The most characters of a library's name that operators are shown.
+const LIBRARY_LEN_MAX: usize = 64;
 
 /// The connections of one node, by id.
 #[derive(Debug, Default)]
@@ -94,6 +99,19 @@ impl ClientEntry {
 
     pub(super) async fn killed(&self) {
         self.kill.notified().await;
+    }
+
+    /// What operators see of it.
+    pub(super) fn summary(&self) -> RedisClients {
+        let subscribed = self.is_subscriber().into();
+        let details = self.details();
+        RedisClients {
+            owner: owner_of(&details.name, self.address).to_string(),
+            library: details.library.chars().take(LIBRARY_LEN_MAX).collect(),
+            connections: 1,
+            blocked: details.is_blocked.into(),
+            subscribed,
+        }
     }
 
     /// Its line of `CLIENT LIST`.

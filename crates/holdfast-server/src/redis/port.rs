@@ -23,7 +23,7 @@ pub(crate) struct RedisPort {
     pub(super) upstream: Arc<Upstream>,
     pub(super) redis: Arc<RedisService>,
     pub(super) tls: Option<TlsMode>,
-    pub(super) clients: Clients,
+    pub(super) clients: Arc<Clients>,
     pub(super) started: Instant,
     /// Turns true when idle connections must close. Each connection of the Redis port has a receiver.
     pub(super) draining: watch::Sender<bool>,
@@ -47,8 +47,11 @@ impl RedisPort {
         tls: Option<TlsMode>,
         waiting: Arc<WaitingConnections>,
     ) -> Self {
+        let clients = Arc::new(Clients::of_node(redis.node_id()));
+        let listed = clients.clone();
+        redis.list_connections_with(move || listed.all().iter().map(|entry| entry.summary()).collect());
         Self {
-            clients: Clients::of_node(redis.node_id()),
+            clients,
             redis,
             upstream,
             tls,

@@ -136,7 +136,7 @@ impl<'a> ConnectionState<'a> {
 fn new_caller(connection: &Connection, entry: &ClientEntry) -> RedisCaller {
     let client = Client {
         protocol: holdfast_service::Protocol::Redis,
-        address: connection.peer,
+        address: connection.client_address(),
         certificate: connection.certificate().cloned(),
         authorization: Authorization::Absent,
     };

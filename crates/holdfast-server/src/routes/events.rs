@@ -15,7 +15,7 @@ use holdfast_core::Fence;
 use holdfast_service::{Sample, Update};
 use serde::Serialize;
 
-use super::params::{BeforeFence, IncludeParam, OneLock, Page, Prefix, Since};
+use super::params::{BeforeFence, IncludeParam, OneLock, Page, Prefix, Read, Since};
 use crate::http::{ApiError, ApiResult, App, AppState, Call, Name, Query, Selected, is_from_browser, typed};
 
 const EVENT_STREAM: &str = "text/event-stream";
@@ -107,7 +107,7 @@ fn status(app: &App, head: &Parts, sample: Sample) -> StatusEvent {
 }
 
 /// Lists the past holds of a lock, newest first.
-#[utoipa::path(get, path = "/v1/locks/{name}/history", params(Page, BeforeFence),
+#[utoipa::path(get, path = "/v1/locks/{name}/history", params(Page, BeforeFence, Read),
     responses((status = OK, description = "One page of past holds.", body = PastHolds)))]
 pub(super) async fn get_history(
     State(app): AppState,
@@ -115,8 +115,9 @@ pub(super) async fn get_history(
     Name(lock): Name,
     Query(Page { limit }): Query<Page>,
     Query(BeforeFence { before }): Query<BeforeFence>,
+    Query(Read { consistency }): Query<Read>,
 ) -> ApiResult<Json<PastHolds>> {
-    Ok(Json(app.service.get_history(&call.context, &lock, before.map(Fence), limit).await?))
+    Ok(Json(app.service.get_history(&call.context, &lock, before.map(Fence), limit, consistency).await?))
 }
 
 #[cfg(test)]

@@ -9,9 +9,9 @@ use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
 use holdfast_api::latest::{Digest, Health, ReadyCheck, ReadyWarning};
-use holdfast_service::ServiceMetrics;
 use holdfast_service::node::{Check, CheckKind, NodeStatus, Warning};
 use holdfast_service::redis::upstream::UPSTREAM_WARNINGS;
+use holdfast_service::{REDIS_WARNINGS, ServiceMetrics};
 use tokio::task::spawn_blocking;
 
 use super::params::{Format, Verbosity};
@@ -97,6 +97,7 @@ fn warnings_about() -> impl Iterator<Item = &'static str> {
         .chain(tls::ABOUT)
         .chain(UPSTREAM_WARNINGS)
         .chain([issuer_keys::ABOUT])
+        .chain(REDIS_WARNINGS)
 }
 
 /// The warnings of the replica and of the process. It reads files, so call it on a blocking thread.
@@ -110,6 +111,7 @@ fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
         .chain(of_process)
         .chain(app.transport.warnings())
         .chain(app.upstream.warnings())
+        .chain(app.service.redis_warnings())
         .chain(of_issuers)
         .collect()
 }

@@ -2,12 +2,12 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{Activity, LockDetails, LockList, Overview};
+use holdfast_api::latest::{Activity, LockDetails, LockList, Overview, RedisOverview};
 use holdfast_core::SurveyPage;
 use holdfast_service::ListOrder;
 
 use super::params::{AfterLock, OneLock, Order, Page, Prefix, Read};
-use super::survey_params::{Search, Sort};
+use super::survey_params::{Search, Sort, Step};
 use crate::http::{ApiResult, AppState, Call, Name, Query, Selected};
 
 /// Lists the locks that are held, waited for or delayed.
@@ -32,7 +32,7 @@ pub(super) async fn list_locks(
 }
 
 /// Counts and ranks all locks that the caller may read.
-#[utoipa::path(get, path = "/v1/overview", params(Prefix, OneLock, Search, Sort, Page, AfterLock, Read),
+#[utoipa::path(get, path = "/v1/overview", params(Prefix, OneLock, Search, Sort, Step, Page, AfterLock, Read),
     responses((status = OK, description = "Totals, rankings, prefixes, losses and the last hour.", body = Overview)))]
 #[expect(clippy::too_many_arguments, reason = "one for each group of parameters")]
 pub(super) async fn get_overview(
@@ -43,6 +43,7 @@ pub(super) async fn get_overview(
     Query(Page { limit }): Query<Page>,
     Query(search): Query<Search>,
     Query(Sort { order, reverse }): Query<Sort>,
+    Query(Step { step_ms }): Query<Step>,
     Query(AfterLock { after }): Query<AfterLock>,
 ) -> ApiResult<Json<Overview>> {
     let page = SurveyPage {
@@ -51,7 +52,23 @@ pub(super) async fn get_overview(
         after: Some(after).filter(|after| !after.is_empty()),
         limit,
     };
-    Ok(Json(app.service.get_overview(&call.context, &selection, search.into(), page, consistency).await?))
+    Ok(Json(
+        app.service
+            .get_overview(&call.context, &selection, search.into(), page, step_ms, consistency)
+            .await?,
+    ))
+}
+
+/// Counts the keys that the caller may read by prefix, and the clients and errors of the Redis ports.
+#[utoipa::path(get, path = "/v1/redis/overview", params(Prefix, Read),
+    responses((status = OK, description = "Memory, keys, clients and errors. It has no value of a key.", body = RedisOverview)))]
+pub(super) async fn get_redis_overview(
+    State(app): AppState,
+    call: Call,
+    Selected(selection): Selected,
+    Query(Read { consistency }): Query<Read>,
+) -> ApiResult<Json<RedisOverview>> {
+    Ok(Json(app.service.get_redis_overview(&call.context, &selection, consistency).await?))
 }
 
 /// Shows recent grants, waits and expired holds.

@@ -1,4 +1,4 @@
-//! Serves the files of the web page. They are open to everybody and no part of the API's description.
+//! Serves the files of the console. They are open to everybody and no part of the API's description.
 
 use std::sync::Arc;
 
@@ -21,7 +21,9 @@ macro_rules! embedded {
 }
 
 const HTML: &str = include_str!("../../ui/page.html");
-const STYLE: &str = include_str!("../../ui/page.css");
+const STYLES: &[(&str, &str)] =
+    embedded!["page.css", "parts.css", "tables.css", "vendor/uplot/uPlot.min.css"];
+const LIBRARIES: &[(&str, &str)] = embedded!["vendor/uplot/uPlot.iife.min.js"];
 /// The entry, and the modules that it imports.
 const SCRIPTS: &[(&str, &str)] = embedded![
     "page.js",
@@ -32,6 +34,7 @@ const SCRIPTS: &[(&str, &str)] = embedded![
     "js/dom.js",
     "js/endings.js",
     "js/links.js",
+    "js/liveness.js",
     "js/reads.js",
     "js/render.js",
     "js/state.js",
@@ -44,6 +47,9 @@ const SCRIPTS: &[(&str, &str)] = embedded![
     "js/views/events.js",
     "js/views/header.js",
     "js/views/members.js",
+    "js/views/problems.js",
+    "js/views/redis.js",
+    "js/views/sessions.js",
     "js/views/table.js",
     "js/words.js",
 ];
@@ -51,9 +57,12 @@ const SCRIPTS: &[(&str, &str)] = embedded![
 /// The path and the handler of each file.
 pub(super) fn files() -> impl Iterator<Item = (&'static str, MethodRouter<Arc<App>>)> {
     let pages = ["/ui", "/ui/"].map(|path| (path, file("text/html; charset=utf-8", HTML)));
-    let style = ("/ui/page.css", file("text/css; charset=utf-8", STYLE));
-    let scripts = SCRIPTS.iter().map(|&(path, text)| (path, file("text/javascript; charset=utf-8", text)));
-    pages.into_iter().chain([style]).chain(scripts)
+    let styles = STYLES.iter().map(|&(path, text)| (path, file("text/css; charset=utf-8", text)));
+    let scripts = SCRIPTS
+        .iter()
+        .chain(LIBRARIES)
+        .map(|&(path, text)| (path, file("text/javascript; charset=utf-8", text)));
+    pages.into_iter().chain(styles).chain(scripts)
 }
 
 /// Sends a browser that opens `/` to the page.
@@ -87,7 +96,7 @@ fn file(content_type: &'static str, text: &'static str) -> MethodRouter<Arc<App>
     })
 }
 
-/// The page may connect to its own node and to the other members, and load nothing but its own files.
+/// The console may connect to its own node and to the other members, and load nothing but its own files.
 fn content_policy(app: &App, head: &Parts) -> String {
     let origins = app.page_origins(head);
     let members: String = origins.iter().filter(|it| it.fits_policy()).map(|it| format!(" {it}")).collect();
@@ -102,12 +111,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_has_no_way_to_turn_text_into_code_or_to_store_a_key() {
+    fn the_console_has_no_way_to_turn_text_into_code_or_to_store_a_key() {
         let sinks =
             ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval", "Function(", "srcdoc"];
         let others =
             ["style=", "<style", "<script>", "://", "@import", "url(", "Storage", "cookie", "Date.now"];
-        for text in SCRIPTS.iter().map(|(_, text)| *text).chain([HTML, STYLE]) {
+        for text in SCRIPTS.iter().chain(STYLES).map(|(_, text)| *text).chain([HTML]) {
             for word in sinks.iter().chain(&others) {
                 assert!(!text.contains(word), "{word}");
             }
@@ -117,9 +126,9 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_words_for_every_way_in_which_a_hold_or_a_wait_ends() {
+    fn the_console_has_words_for_every_way_in_which_a_hold_or_a_wait_ends() {
         for cause in holdfast_core::Cause::ALL {
-            let entry = format!("\n  {}: '", cause.as_str());
+            let entry = format!("\n    {}: '", cause.as_str());
             assert!(SCRIPTS.iter().any(|(_, text)| text.contains(&entry)), "{cause:?}");
         }
     }

@@ -114,7 +114,7 @@ pub(super) fn build(app: &Arc<App>, table: Vec<Entry>) -> Router {
     router.with_state(())
 }
 
-/// Adds the web page. For programs, `/` stays an unknown path.
+/// Adds the console. For programs, `/` stays an unknown path.
 pub(super) fn with_page(app: &Arc<App>, mut router: Router) -> Router {
     for (path, file) in page::files() {
         let route = Route { is_page_file: true, ..Route::fallback(Some("/ui".into())) };

@@ -1,6 +1,6 @@
 //! The query parameters that search and sort locks.
 
-use holdfast_core::{Criteria, LockName, Order, Owner};
+use holdfast_core::{Criteria, LockName, MINUTE_MS, Order, Owner};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use utoipa::IntoParams;
@@ -23,11 +23,20 @@ pub(super) struct Search {
     /// Only locks that have waiters.
     #[serde(default, deserialize_with = "flag")]
     waiting: bool,
+    /// Only locks that are stuck.
+    #[serde(default, deserialize_with = "flag")]
+    stuck: bool,
+    /// Only locks with a hold whose renewal is overdue.
+    #[serde(default, deserialize_with = "flag")]
+    overdue: bool,
+    /// Only locks that were taken at the Redis port without a TTL.
+    #[serde(default, deserialize_with = "flag")]
+    never_expires: bool,
 }
 
 impl From<Search> for Criteria {
-    fn from(Search { search, owner, waiting }: Search) -> Self {
-        Self { search, owner, is_waited_for: waiting }
+    fn from(Search { search, owner, waiting, stuck, overdue, never_expires }: Search) -> Self {
+        Self { search, owner, is_waited_for: waiting, is_stuck: stuck, is_overdue: overdue, never_expires }
     }
 }
 
@@ -51,6 +60,33 @@ pub(super) struct Sort {
     pub(super) reverse: bool,
 }
 
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct Step {
+    #[serde(default = "minute", deserialize_with = "step")]
+    #[param(schema_with = steps, required = false)]
+    pub(super) step_ms: u64,
+}
+
+const STEPS: [(&str, u64); 3] = [("10000", 10_000), ("30000", 30_000), ("60000", MINUTE_MS)];
+
+fn minute() -> u64 {
+    MINUTE_MS
+}
+
+fn steps() -> Object {
+    let description = "The step of `timeline`; default 60000. A search or a long prefix always has minutes.";
+    ObjectBuilder::new()
+        .description(Some(description))
+        .schema_type(Type::Integer)
+        .enum_values(Some(STEPS.map(|(_, ms)| ms)))
+        .build()
+}
+
+fn step<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
+    one_of(input, &STEPS)
+}
+
 const ORDERS: [(&str, Order); 8] = [
     ("contention", Order::Contention),
     ("name", Order::Name),
@@ -63,7 +99,7 @@ const ORDERS: [(&str, Order); 8] = [
 ];
 
 fn orders() -> Object {
-    let description = "The order of `locks`: the most contended first (default), by name, the most waiters, refusals, time \
+    let description = "The order of `locks`: the longest without progress first (default), by name, the most waiters, refusals, time \
                        waited or losses first, the oldest hold first, or the earliest expiry first.";
     ObjectBuilder::new()
         .description(Some(description))

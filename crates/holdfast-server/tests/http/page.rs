@@ -1,4 +1,4 @@
-//! The files of the web page, and the calls that exist for it.
+//! The files of the console, and the calls that exist for it.
 
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
@@ -12,7 +12,7 @@ async fn get(service: &Service, path: &str, headers: &str) -> Reply {
 }
 
 #[tokio::test]
-async fn only_browsers_are_redirected_to_the_page_which_has_a_strict_csp() {
+async fn only_browsers_are_redirected_to_the_console_which_has_a_strict_csp() {
     let service = Service::start().await;
     let redirect = get(&service, "/", "Accept: text/html,*/*;q=0.8").await;
     assert_eq!((redirect.status, redirect.header("location")), (302, Some("/ui")));

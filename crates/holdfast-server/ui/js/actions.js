@@ -4,7 +4,7 @@ import { Refusal, request } from './api.js';
 import { moveScope, reconnect, useKey } from './connection.js';
 import { byId, foreign, show } from './dom.js';
 import { ENDINGS } from './endings.js';
-import { fragment, linked } from './links.js';
+import { address, readAddress } from './links.js';
 import { readSoon } from './reads.js';
 import { announce, render } from './render.js';
 import { LIST_MAX, ROWS_MAX, state, TIMEOUT_MS } from './state.js';
@@ -24,7 +24,11 @@ function openEnding(kind, target) {
 /** A call that ends very many holds is repeated until none remains. Returns the last answer, with the sums of all. */
 async function send({ path, query, body }, before = {}) {
   const answer = await (await request(path, query, AbortSignal.timeout(TIMEOUT_MS), body)).json();
-  const total = { ...answer, released: answer.released + (before.released ?? 0), left: answer.left + (before.left ?? 0) };
+  const total = {
+    ...answer,
+    released: answer.released + (before.released ?? 0),
+    left: answer.left + (before.left ?? 0),
+  };
   return answer.remaining > 0 ? send({ path, query, body }, total) : total;
 }
 
@@ -60,14 +64,28 @@ export function submitKey() {
   if (isKey) useKey(key);
 }
 
+/** Shows what the address names. */
 export function followLink() {
+  const chosen = readAddress();
+  const changes = (...names) => names.some((name) => chosen[name] !== state[name]);
+  const isOtherSearch = changes('find', 'prefix');
+  if (isOtherSearch) Object.assign(state, { seq: null, events: [], paused: null });
+  if (isOtherSearch || changes('filter', 'page')) state.overview = null;
+  if (changes('page')) Object.assign(state, { sessions: null, redis: null });
+  if (changes('page') || chosen.selected) window.scrollTo(0, 0);
+  Object.assign(state, chosen, { detail: null, outcome: null, ending: null, pages: [], limit: ROWS_MAX });
   byId('end').close();
-  Object.assign(state, { selected: linked(), detail: null, outcome: null, ending: null });
-  if (moveScope(state.selected?.lock)) reconnect();
+  byId('find').value = state.find;
+  if (moveScope(state.selected?.lock) || isOtherSearch) reconnect();
   readSoon();
   render();
   byId('detail').focus({ preventScroll: true });
-  byId('detail-title')?.scrollIntoView({ block: 'center' });
+}
+
+/** Changes some choices of the page that is shown. */
+function choose(choices) {
+  history.pushState(null, '', address({ ...state, ...choices }));
+  followLink();
 }
 
 export function openLink(hash) {
@@ -75,15 +93,20 @@ export function openLink(hash) {
   else location.hash = hash;
 }
 
+/** The letters of one search are one step of the browser's history. */
 export function search() {
-  Object.assign(state, { find: byId('find').value, overview: null, pages: [], seq: null, events: [], paused: null });
-  if (!linked()) Object.assign(state, { selected: null, detail: null, outcome: null });
-  reconnect();
+  const page = ['overview', 'events'].includes(state.page) ? state.page : 'locks';
+  history[state.find ? 'replaceState' : 'pushState'](null, '', address({ ...state, page, find: byId('find').value }));
+  followLink();
 }
 
 /** `navigator.clipboard` needs TLS or localhost. The copy event works everywhere. */
 async function writeClipboard(text) {
-  if (navigator.clipboard) return navigator.clipboard.writeText(text).then(() => true, () => false);
+  if (navigator.clipboard)
+    return navigator.clipboard.writeText(text).then(
+      () => true,
+      () => false,
+    );
   const write = (event) => {
     event.clipboardData.setData('text/plain', text);
     event.preventDefault();
@@ -94,42 +117,37 @@ async function writeClipboard(text) {
   return isCopied;
 }
 
-function showList(choices) {
-  Object.assign(state, { pages: [], limit: ROWS_MAX, ...choices });
-  byId('list').scrollTop = 0;
+function showPage(pages) {
+  state.pages = pages;
+  window.scrollTo(0, 0);
   readSoon();
 }
 
 export const ACTIONS = {
-  endHold: (fence) => openEnding('hold', state.detail.lock.holders.find((holder) => holder.fence === Number(fence))),
+  endHold: (fence) =>
+    openEnding(
+      'hold',
+      state.detail.lock.holders.find((holder) => holder.fence === Number(fence)),
+    ),
   endWait: (owner) => openEnding('wait', { owner }),
   endOwner: () => openEnding('owner', { owner: state.selected.owner, seen: state.detail.holds }),
   endSession: () => openEnding('session', state.detail.session),
-  goTo(heading) {
-    byId(heading).focus({ preventScroll: true });
-    byId(heading).closest('section').scrollIntoView();
-  },
   expand: (id) => state.expanded.delete(id) || state.expanded.add(id),
-  sort: (order) => showList({ order, isReversed: order === state.order && !state.isReversed }),
-  rank(order) {
-    showList(order === 'sessions' ? { list: order } : { list: 'locks', order, isReversed: false });
-    byId('list').scrollIntoView({ block: 'nearest' });
-  },
-  nextPage: (after) => showList({ pages: [...new Set([...state.pages, after])] }),
-  previousPage: () => showList({ pages: state.pages.slice(0, -1) }),
+  sort: (order) => choose({ order, reverse: order === state.order && !state.reverse ? 'true' : '' }),
+  filter: (filter) => choose({ filter }),
+  range: (range) => choose({ range }),
+  nextPage: (after) => showPage([...new Set([...state.pages, after])]),
+  previousPage: () => showPage(state.pages.slice(0, -1)),
   moreRows() {
     state.limit = Math.min(LIST_MAX, 4 * state.limit);
     readSoon();
   },
   prefix(prefix) {
-    state.prefix = prefix;
-    search();
+    choose({ prefix });
     byId('tree').focus();
   },
   showAll() {
-    state.prefix = '';
-    byId('find').value = '';
-    search();
+    choose({ prefix: '', find: '' });
     byId('find').focus();
   },
   eventFilter: (eventFilter) => Object.assign(state, { eventFilter }),
@@ -145,7 +163,7 @@ export const ACTIONS = {
     reconnect();
   },
   async copy(what) {
-    const link = `${state.node}/ui${fragment(...Object.entries(state.selected)[0])}`;
+    const link = `${state.node}/ui${location.hash}`;
     const isCopied = await writeClipboard(what === 'link' ? link : endingCommand());
     announce(isCopied ? `The ${what} is copied.` : 'The browser does not allow copying.');
     state.copied = isCopied ? what : null;

@@ -18,7 +18,8 @@ export function readJson(text) {
   return JSON.parse(text, (_, value, context) => (isLarge(value, context?.source) ? BigInt(context.source) : value));
 }
 
-export const writeJson = (data) => JSON.stringify(data, (_, value) => (typeof value === 'bigint' ? JSON.rawJSON(value) : value));
+export const writeJson = (data) =>
+  JSON.stringify(data, (_, value) => (typeof value === 'bigint' ? JSON.rawJSON(value) : value));
 
 /** Sends a request to the node in use. Lock names go in the query: browsers resolve `..` in a path. */
 export async function request(path, query, signal, body) {

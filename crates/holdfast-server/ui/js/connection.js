@@ -2,20 +2,33 @@
 
 import { get, readJson, request } from './api.js';
 import { byId, foreign, show } from './dom.js';
-import { linked } from './links.js';
+
 import { keepReading, pause, readAll, reads, scopeQuery } from './reads.js';
 import { render } from './render.js';
 import {
-  EVENTS_MAX, EVENTS_SEARCHED, hasNoLeader, isNarrowed, LAG_SAMPLES, matches, mayRead, noData, now, READ_GAP_MS, state,
+  EVENTS_MAX,
+  EVENTS_SEARCHED,
+  hasNoLeader,
+  isNarrowed,
+  LAG_SAMPLES,
+  matches,
+  mayRead,
+  noData,
+  now,
+  READ_GAP_MS,
+  state,
   TIMEOUT_MS,
 } from './state.js';
 
+/** How long the other nodes get to say whether they know a leader. */
+const PROBE_MS = 2000;
+
 let connection = new AbortController();
-const RECONNECT = new Error('The page asks for other data.');
+const RECONNECT = new Error('The console asks for other data.');
 
 export const reconnect = () => connection.abort(RECONNECT);
 
-function noteCluster(cluster, pageUrls) {
+function noteCluster(cluster) {
   const known = state.cluster?.cluster_id;
   if (known && cluster.cluster_id && cluster.cluster_id !== known) {
     if (state.node !== location.origin) throw new Error('The node belongs to another cluster.');
@@ -26,17 +39,42 @@ function noteCluster(cluster, pageUrls) {
   for (const { id, lag } of cluster.members) {
     state.lag.set(id, [...(state.lag.get(id) ?? []), lag ?? 0].slice(-LAG_SAMPLES));
   }
+}
+
+function noteNodes(cluster, pageUrls) {
   // A key that was entered over TLS never goes to a plain address.
   const isUsable = (url) => URL.canParse(url) && [location.protocol, 'https:'].includes(new URL(url).protocol);
-  const urls = pageUrls ?? (state.currentAt === null ? cluster.members.map((member) => member.client_url) : state.nodes);
+  const members = [...cluster.members, ...(cluster.last_known_urls ?? [])];
+  const urls = pageUrls ?? (state.currentAt === null ? members.map((member) => member.client_url) : state.nodes);
   state.nodes = [...new Set([location.origin, ...urls.filter(isUsable).map((url) => new URL(url).origin)])];
 }
 
 function noteStatus(status) {
   if (status.access_revision > state.rights.revision) throw RECONNECT;
-  if (state.status?.cluster.leader_id === null && status.cluster.leader_id === null) throw new Error('The node knows no leader.');
+  if (status.cluster.leader_id === null) {
+    // The first status of a stream can be a second older than the read before it.
+    if (state.status) throw RECONNECT;
+    state.status = status;
+    return;
+  }
   state.status = status;
-  noteCluster(status.cluster, status.page_urls);
+  noteCluster(status.cluster);
+  noteNodes(status.cluster, status.page_urls);
+}
+
+/** Moves to a node that knows a leader, if one answers. The node in use may only be cut off. */
+async function leaveLeaderless(cluster, signal) {
+  const ask = async (node) => {
+    const other = await get(`${node}/v1/cluster`, {}, AbortSignal.any([signal, AbortSignal.timeout(PROBE_MS)]));
+    if (other.leader_id === null || other.cluster_id !== cluster.cluster_id) throw new Error('It knows no more.');
+    return node;
+  };
+  const better = await Promise.any(state.nodes.filter((node) => node !== state.node).map(ask)).catch(() => null);
+  signal.throwIfAborted();
+  if (better) {
+    state.node = better;
+    throw RECONNECT;
+  }
 }
 
 function keep(events, event) {
@@ -46,7 +84,9 @@ function keep(events, event) {
 }
 
 function isWanted({ name, owner }) {
-  return name.startsWith(state.prefix) && [name, owner].some((text) => text.toLowerCase().includes(state.find.toLowerCase()));
+  return (
+    name.startsWith(state.prefix) && [name, owner].some((text) => text.toLowerCase().includes(state.find.toLowerCase()))
+  );
 }
 
 function noteLockEvent(event) {
@@ -68,7 +108,8 @@ function noteEvent(event) {
 /** Reads server-sent events with `fetch`, because `EventSource` cannot send a key. Ends only with an error. */
 async function streamEvents(controller) {
   const past = isNarrowed() || state.scope !== '*' ? EVENTS_SEARCHED : EVENTS_MAX;
-  const since = state.seq ?? (state.overview.totals && Math.max(0, state.overview.seq - past));
+  const latest = async () => (await get('/v1/locks', { ...scopeQuery(), limit: 1 }, controller.signal)).seq;
+  const since = state.seq ?? Math.max(0, (await latest()) - past);
   const query = { ...scopeQuery(), since, include: 'age,cluster' };
   const inTime = (promise) => {
     const timer = setTimeout(() => controller.abort(new Error('The node is silent.')), TIMEOUT_MS);
@@ -111,7 +152,12 @@ async function followNode(controller) {
   const { signal } = controller;
   state.rights = await get('/v1/whoami', {}, signal);
   state.status = null;
-  if (state.rights.known) noteCluster(await get('/v1/cluster', {}, signal));
+  if (state.rights.known) {
+    const cluster = await get('/v1/cluster', {}, signal);
+    noteNodes(cluster);
+    if (cluster.leader_id === null) await leaveLeaderless(cluster, signal);
+    noteCluster(cluster);
+  }
   moveScope(state.currentAt === null && state.selected?.lock);
   if (!mayRead()) {
     state.failure = null;
@@ -120,7 +166,10 @@ async function followNode(controller) {
   }
   Object.assign(reads, { lastAt: now(), isHistoryOld: true });
   await readAll(signal);
-  if (hasNoLeader()) throw new Error('The node knows no leader.');
+  if (hasNoLeader()) {
+    state.failure = new Error('The node knows no leader.');
+    return pause(READ_GAP_MS, signal);
+  }
   return Promise.all([streamEvents(controller), keepReading(signal)]);
 }
 
@@ -144,7 +193,10 @@ export async function followCluster() {
     connection = controller;
     // A browser has only six connections to a host, so a hidden tab keeps none.
     const following = document.hidden ? pause(60_000, controller.signal) : followNode(controller);
-    const waitMs = await following.then(() => 0, (error) => recover(controller.signal.reason ?? error));
+    const waitMs = await following.then(
+      () => 0,
+      (error) => recover(controller.signal.reason ?? error),
+    );
     controller.abort();
     state.isStreaming = false;
     if (waitMs > 0) {
@@ -157,6 +209,6 @@ export async function followCluster() {
 
 export function useKey(key) {
   byId('end').close();
-  Object.assign(state, noData(), { key, isSigningIn: false, failure: null, currentAt: null, selected: linked() });
+  Object.assign(state, noData(), { key, isSigningIn: false, failure: null, currentAt: null });
   reconnect();
 }

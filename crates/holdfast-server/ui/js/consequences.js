@@ -1,9 +1,10 @@
 // Says what follows if a hold or a wait is ended.
 
 import { foreign, h, t } from './dom.js';
+import { isOverdue, isTake } from './liveness.js';
 import { state } from './state.js';
 import { count, exactSpan, span, sum } from './text.js';
-import { isSilent, otherLocks } from './words.js';
+import { otherLocks } from './words.js';
 
 const UNAWARE = 'Until then it may go on working, and only a store that checks fences stops it.';
 
@@ -25,12 +26,16 @@ function admitted({ limit, holders, queue }) {
 
 /** Who gets a lock that is left with these holders and waiters. */
 function successionWords(lock, delayMs) {
+  if (lock.plain_key) return 'The Redis key still blocks the lock.';
   const [next, ...others] = admitted(lock);
   const when = delayMs > 0 ? `after a delay of ${exactSpan(delayMs)}` : 'at once';
   if (next) {
     const subject = [h('b', foreign(next.owner)), others.length > 0 ? ` and ${others.length} more get` : ' gets'];
     const condition = next.together_count ? t`, if it can also have ${otherLocks(next)}` : '';
     return t`${subject} it ${when}, with a higher fence${condition}.`;
+  }
+  if (lock.holders.length === 0 && lock.redis_waiting) {
+    return `The lock is free ${when}, and ${count(lock.redis_waiting, 'Redis client tries', 'Redis clients try')} again.`;
   }
   if (lock.holders.length === 0) return `Nobody waits, so the lock is free ${when}.`;
   const staying = count(lock.holders.length, 'holder stays', 'holders stay');
@@ -45,11 +50,14 @@ export function afterHold(lock, holder, age) {
 
 export function holdConsequences(lock, holder, age) {
   const owner = foreign(holder.owner);
-  const told = t`${owner} is told at its next renewal, usually within ${exactSpan(holder.ttl_ms / 3)}.`;
+  const told = isTake(holder)
+    ? t`Its key is deleted. ${owner} is not told before it extends or releases the lock.`
+    : t`${owner} is told at its next renewal, usually within ${exactSpan(holder.ttl_ms / 3)}.`;
   return [
     afterHold(lock, holder, age),
     !holder.releasing && t`${told} ${UNAWARE}`,
-    isSilent(holder) && `The holder is silent. If you do nothing, the hold ends in ${span(holder.expires_in_ms - age)}.`,
+    isOverdue(holder) &&
+      `Its renewal is overdue. If you do nothing, the hold ends in ${span(holder.expires_in_ms - age)}.`,
     holder.session && 'Its session and the other locks of the session stay.',
     holder.together_count && t`It keeps the locks that it took with this one: ${otherLocks(holder)}.`,
     holder.period_ms && !holder.releasing && 'Its run does not count as done, so the job may run again in this period.',
@@ -68,13 +76,23 @@ export function waitConsequences(lock, owner, age) {
   ];
 }
 
+/** How many Redis connections an owner stands for. */
+export function connectionWords({ redis_takers: takers, redis_connections: open }) {
+  const warning = Math.max(takers, open) > 1 ? ' Behind a load balancer or NAT, they can be those of many hosts.' : '';
+  return (
+    takers > 0 &&
+    `This covers the holds of ${count(takers, 'Redis connection')}. The owner has ${count(open, 'open connection')}.${warning}`
+  );
+}
+
 /** `seen` is what the owner had when the form was opened. */
 export function ownerConsequences(owner, seen) {
   const labels = [...new Set([...seen.holds, ...seen.waits].map((attempt) => attempt.owner))];
   return [
     `${count(seen.holds_total, 'hold')} and ${count(seen.waits_total, 'wait')} end. Each lock goes to its next waiter, with a higher fence.`,
     labels.some((label) => label !== owner) && t`This covers every label that starts with “${foreign(`${owner}:`)}”.`,
-    `A holder that still runs is told at its next renewal. ${UNAWARE}`,
+    connectionWords(seen),
+    `A holder that still runs is told when it renews or releases. ${UNAWARE}`,
     'Its sessions stay open, and it may acquire locks again.',
     !state.rights.operate.includes('*') && 'Holds and waits of locks that you may not operate stay.',
     seen.max_fence && `Only holds up to fence ${seen.max_fence} end. A newer hold is never hit.`,
@@ -87,6 +105,6 @@ export function sessionConsequences(session, age) {
     `${count(session.holds.length, 'hold')} and ${count(session.waits.length, 'wait')} end at once, with any that it adds before you confirm.`,
     'Each lock goes to its next waiter, with a higher fence.',
     t`${owner} is told at its next renewal, usually within ${exactSpan(session.ttl_ms / 3)}. ${UNAWARE}`,
-    isSilent(session) && `The session is silent. If you do nothing, it ends in ${span(session.expires_in_ms - age)}.`,
+    isOverdue(session) && `Its renewal is overdue. If you do nothing, it ends in ${span(session.expires_in_ms - age)}.`,
   ];
 }

@@ -2,7 +2,8 @@
 
 export const byId = (id) => document.getElementById(id);
 export const present = (parts) => parts.flat(Infinity).filter((part) => part || part === 0);
-export const joined = (parts, separator = ' · ') => parts.filter(Boolean).map((part, at) => [at > 0 && separator, part]);
+export const joined = (parts, separator = ' · ') =>
+  parts.filter(Boolean).map((part, at) => [at > 0 && separator, part]);
 
 /** A template tag for sentences that contain elements. */
 export const t = (texts, ...values) => texts.map((text, at) => [text, values[at]]);
@@ -10,7 +11,7 @@ export const t = (texts, ...values) => texts.map((text, at) => [text, values[at]
 /** Makes an element from `tag.class.class`, optional attributes, and children. Strings become text nodes. */
 export function h(selector, ...children) {
   const [tag, ...classes] = selector.split('.');
-  const isSvg = ['svg', 'path', 'rect', 'title'].includes(tag);
+  const isSvg = ['svg', 'rect'].includes(tag);
   const element = document.createElementNS((isSvg ? byId('logo') : document.body).namespaceURI, tag);
   const attributes = children[0]?.constructor === Object ? children.shift() : {};
   if (classes.length > 0) element.classList.add(...classes.filter(Boolean));
@@ -29,7 +30,10 @@ export const markOf = (character) => `U+${character.codePointAt(0).toString(16).
 /** Shows somebody else's text: isolated from its neighbours, with marks for invisible characters and outer spaces. */
 export function foreign(text) {
   const parts = String(text).split(MARKED);
-  return h('bdi', parts.map((part, at) => (at % 2 ? h('span.mark', markOf(part)) : part)));
+  return h(
+    'bdi',
+    parts.map((part, at) => (at % 2 ? h('span.mark', markOf(part)) : part)),
+  );
 }
 
 /** Makes the children of `old` equal to those of `next`. Equal nodes stay, and with them focus and selection. */

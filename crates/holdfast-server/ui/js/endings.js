@@ -26,7 +26,8 @@ export const ENDINGS = {
     call: ({ name, owner }) => ({ path: '/v1/locks/-/force-leave', query: { name }, body: { owner } }),
     command: ({ name }) => ['force-leave', name],
     outcome: ({ owner }) => `You ended the wait of ${owner}.`,
-    consequences: ({ owner }, { lock }, age) => lock?.queue.some((it) => it.owner === owner) && waitConsequences(lock, owner, age),
+    consequences: ({ owner }, { lock }, age) =>
+      lock?.queue.some((it) => it.owner === owner) && waitConsequences(lock, owner, age),
   },
   owner: {
     noun: 'all of them',
@@ -34,10 +35,12 @@ export const ENDINGS = {
     call: ({ owner, seen }) => ({ path: '/v1/holds/force-release', body: { owner, max_fence: seen.max_fence ?? 1 } }),
     command: ({ owner }) => ['force-release-all', owner, 'owner'],
     outcome({ owner }, { released, left, skipped }) {
-      const rest = skipped > 0 ? ` ${count(skipped, 'other stays', 'others stay')}: you may not operate those locks.` : '';
+      const rest =
+        skipped > 0 ? ` ${count(skipped, 'other stays', 'others stay')}: you may not operate those locks.` : '';
       return `You ended ${count(released, 'hold')} and ${count(left, 'wait')} of ${owner}.${rest}`;
     },
-    consequences: ({ owner, seen }, { holds }) => holds?.holds_total + holds?.waits_total > 0 && ownerConsequences(owner, seen),
+    consequences: ({ owner, seen }, { holds }) =>
+      holds?.holds_total + holds?.waits_total > 0 && ownerConsequences(owner, seen),
   },
   session: {
     noun: 'the session',

@@ -2,36 +2,37 @@
 
 import { get } from './api.js';
 import { render } from './render.js';
-import { hasNoLeader, now, READ_GAP_MS, ROWS_MAX, state } from './state.js';
+import { hasNoLeader, now, RANGES_MS, READ_GAP_MS, ROWS_MAX, state } from './state.js';
 
 const consistency = () => (hasNoLeader() ? 'stale' : null);
-export const scopeQuery = () => (state.scope.endsWith('*') ? { prefix: state.scope.slice(0, -1) } : { name: state.scope });
+export const scopeQuery = () =>
+  state.scope.endsWith('*') ? { prefix: state.scope.slice(0, -1) } : { name: state.scope };
 
-/** The node counts and ranks. The page computes no verdict from the rows that it has. */
-async function readOverview(signal) {
-  const { prefix, find: search, order, isReversed: reverse, limit } = state;
-  const page = { limit, after: state.pages.at(-1), consistency: consistency() };
-  const isSessions = state.list === 'sessions';
-  const [overview, sessionList] = await Promise.all([
-    get('/v1/overview', { ...page, prefix, search, order, reverse, ...(isSessions && { after: null }) }, signal),
-    isSessions && get('/v1/sessions', page, signal),
-  ]);
-  return { ...overview, sessionList };
+/** The node counts and ranks. The console computes no verdict from the rows that it has. */
+function readOverview(signal) {
+  const { prefix, find: search, order, reverse, limit, filter } = state;
+  const list = { order, reverse, limit, after: state.pages.at(-1), ...(filter && { [filter]: true }) };
+  const query = state.page === 'locks' ? list : { limit: 1, step_ms: RANGES_MS[state.range] / 60 };
+  return get('/v1/overview', { ...query, prefix, search, consistency: consistency() }, signal);
 }
 
 async function readDetail({ lock: name, session, owner }, signal) {
   const query = { consistency: consistency() };
   if (session) return { session: await get(`/v1/sessions/${session}`, query, signal) };
   if (owner) return { holds: await get('/v1/holds', { ...query, owner }, signal) };
-  const [{ lock, done, ...details }, { locks: [summary] }] = await Promise.all(
-    ['/v1/locks/-/details', '/v1/overview'].map((path) => get(path, { ...query, name }, signal)));
+  const [
+    { lock, done, ...details },
+    {
+      locks: [summary],
+    },
+  ] = await Promise.all(['/v1/locks/-/details', '/v1/overview'].map((path) => get(path, { ...query, name }, signal)));
   const holders = lock.holders.map((holder, at) => ({ ...details.holder_options[at], ...holder }));
   const queue = lock.queue.map((waiter, at) => ({ ...details.waiter_options[at], ...waiter }));
   // The history comes from the node's disk, so it is read again only when it can have changed.
   let history = state.detail?.history;
-  if ((!history || reads.isHistoryOld) && !hasNoLeader()) {
+  if (!history || reads.isHistoryOld) {
     reads.isHistoryOld = false;
-    history = await get('/v1/locks/-/history', { name, limit: ROWS_MAX }, signal);
+    history = await get('/v1/locks/-/history', { ...query, name, limit: ROWS_MAX }, signal);
   }
   return { lock: { ...lock, done, holders, queue }, history, summary };
 }
@@ -47,19 +48,35 @@ async function stamped(reading) {
   }
 }
 
+/** What each page reads: the field of `state`, and the call. */
+const READS = {
+  overview: ['overview', readOverview],
+  locks: ['overview', readOverview],
+  detail: ['detail', (signal) => readDetail(state.selected, signal)],
+  sessions: [
+    'sessions',
+    (signal) => get('/v1/sessions', { limit: ROWS_MAX, after: state.pages.at(-1), consistency: consistency() }, signal),
+  ],
+  redis: ['redis', (signal) => get('/v1/redis/overview', { prefix: state.keys, consistency: consistency() }, signal)],
+};
+
 export async function readAll(signal) {
-  const [overview, { nodes }] = await Promise.all([readOverview(signal), get('/v1/cluster/nodes', {}, signal)].map(stamped));
-  Object.assign(state, { overview, reports: nodes ?? [] });
-  const worst = overview.contended?.[0] ?? overview.losses?.[0];
-  if (worst) state.selected ??= { lock: worst.name };
-  const { selected } = state;
-  const detail = selected && (await stamped(readDetail(selected, signal)));
-  if (selected === state.selected) state.detail = detail;
+  const asked = reads.requests;
+  const [field, read] = READS[state.page] ?? [];
+  const [{ nodes }, answer] = await Promise.all([
+    stamped(get('/v1/cluster/nodes', {}, signal)),
+    read && stamped(read(signal)),
+  ]);
+  state.reports = nodes ?? [];
+  // The user may have asked for something else meanwhile.
+  if (asked !== reads.requests) reads.isHistoryOld = true;
+  else if (field) state[field] = answer;
   render();
 }
 
-export const reads = { lastAt: 0, eventAt: -Infinity, isAsked: false, isHistoryOld: false, wake() {} };
+export const reads = { requests: 0, lastAt: 0, eventAt: -Infinity, isAsked: false, isHistoryOld: false, wake() {} };
 export function readSoon() {
+  reads.requests += 1;
   reads.isAsked = true;
   reads.wake();
 }

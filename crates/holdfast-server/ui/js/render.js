@@ -1,50 +1,63 @@
 // Draws all of `state`.
 
 import { byId, foreign, quiet, show } from './dom.js';
-import { elapsed, isLive, isUnreachable, mayRead, state } from './state.js';
-import { attentionView, hintsView, totalsView } from './views/attention.js';
-import { activityView } from './views/charts.js';
-import { button, choice } from './views/controls.js';
+import { elapsed, isLive, mayRead, state } from './state.js';
+import { attentionView, hintsView, lossesView, totalsView } from './views/attention.js';
+import { chartsNote, drawCharts, rangesView } from './views/charts.js';
 import { detailView } from './views/detail.js';
 import { renderEnding } from './views/end_form.js';
-import { eventsView, scopesView } from './views/events.js';
-import { callerView, freshnessView, healthView, problemsView } from './views/header.js';
+import { eventChoicesView, eventsView, scopesView } from './views/events.js';
+import { callerView, freshnessView, healthView, healthWord, navigationView } from './views/header.js';
 import { membersView } from './views/members.js';
-import { listView, pagesView, treeView } from './views/table.js';
+import { problemsView } from './views/problems.js';
+import { redisView } from './views/redis.js';
+import { sessionsView } from './views/sessions.js';
+import { filtersView, listView, pagesView, treeView } from './views/table.js';
 
-/** The parts of the page that show the overview, by their ids. */
-const OVERVIEW = { totals: totalsView, attention: attentionView, activity: activityView, tree: treeView, list: listView };
+/** A view of one answer in `state`, which may be missing or refused. */
+const of = (field, view) => () => {
+  const answer = state[field];
+  if (answer?.refusal) return quiet(foreign(answer.refusal));
+  return answer ? view(answer, elapsed(answer)) : quiet('Loading…');
+};
 
-function renderBoard() {
-  const { overview, list, order, eventFilter, paused } = state;
-  show('hints', hintsView());
-  show('scopes', scopesView());
-  for (const [id, view] of Object.entries(OVERVIEW)) {
-    const substitute = overview?.refusal ? foreign(overview.refusal) : 'Loading…';
-    show(id, overview?.totals ? view(overview, elapsed(overview)) : quiet(substitute));
-  }
-  show('list-pages', overview?.totals && pagesView(overview));
-  show('detail', detailView());
-  show('members', membersView());
-  show('list-choice',
-    choice('Most contended first', 'rank', 'contention', list === 'locks' && order),
-    choice('Sessions', 'rank', 'sessions', list));
-  show('events-choice',
-    choice('All', 'eventFilter', 'all', eventFilter),
-    choice('Cluster', 'eventFilter', 'cluster', eventFilter),
-    button(paused ? 'Resume' : 'Pause', 'pause'));
-  show('events', eventsView());
+/** The view of each element, by its id. Only those of the page that is shown are drawn. */
+const VIEWS = {
+  pages: navigationView,
+  hints: hintsView,
+  totals: of('overview', totalsView),
+  attention: of('overview', attentionView),
+  ranges: rangesView,
+  'charts-note': () => state.overview?.totals && chartsNote(state.overview),
+  losses: of('overview', lossesView),
+  detail: detailView,
+  filters: filtersView,
+  list: of('overview', listView),
+  'list-pages': () => state.overview?.totals && pagesView(state.overview),
+  tree: of('overview', treeView),
+  sessions: of('sessions', sessionsView),
+  redis: of('redis', redisView),
+  members: membersView,
+  'events-choice': eventChoicesView,
+  scopes: scopesView,
+  events: eventsView,
+};
+
+function renderPage() {
+  for (const part of document.querySelectorAll('[data-page]')) part.hidden = part.dataset.page !== state.page;
+  for (const [id, view] of Object.entries(VIEWS)) show(id, !byId(id).closest('[hidden]') && view());
+  drawCharts(state.page === 'overview' && state.overview?.timeline);
 }
 
 /** Screen readers are told of outcomes and of changes of health, not of each event. */
 export const announce = (text) => show('announcement', foreign(text));
 
 function renderTitle() {
-  const health = isUnreachable() ? 'unreachable' : state.cluster?.health.status;
+  const health = healthWord();
   const title = health && !document.hidden ? `Holdfast: ${health}` : 'Holdfast';
   if (document.title === title) return;
   document.title = title;
-  if (health) announce(`The cluster is ${health}.`);
+  if (health) announce(`Health: ${health}.`);
 }
 
 export function render() {
@@ -56,10 +69,9 @@ export function render() {
   show('caller', callerView());
   show('problems', problemsView());
   byId('sign-in').hidden = !(state.isSigningIn || (state.rights && !mayRead()));
-  for (const id of ['sections', 'board']) byId(id).hidden = !mayRead();
+  for (const id of ['pages', 'board']) byId(id).hidden = !mayRead();
   byId('board').classList.toggle('stale', !isLive() && state.failure !== null);
-  if (mayRead()) renderBoard();
-  else for (const id of [...Object.keys(OVERVIEW), 'hints', 'scopes', 'detail', 'members', 'list-pages', 'events']) show(id);
+  renderPage();
   if (state.ending) renderEnding();
   // A row that moves loses the focus.
   if (focused?.isConnected && focused !== document.activeElement) focused.focus({ preventScroll: true });

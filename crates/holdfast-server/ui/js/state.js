@@ -1,4 +1,4 @@
-// All that the page knows and the user has chosen, and the limits of the page.
+// All that the console knows and the user has chosen, and the limits of the console.
 
 export const ROWS = 10;
 export const ROWS_MAX = 50;
@@ -8,14 +8,43 @@ export const EVENTS_MAX = 200;
 /** How many past events a search looks through. */
 export const EVENTS_SEARCHED = 5000;
 export const LAG_SAMPLES = 120;
-/** A wait of this length is highlighted. */
-export const LONG_WAIT_MS = 60_000;
+
 /** Events cause at most one read in this time. Refusals and renewals are no events, so two pass at most. */
 export const READ_GAP_MS = 1000;
-/** A node sends its status once a second. After this silence the page is not live. */
+/** A node sends its status once a second. After this silence the console is not live. */
 const LIVE_MS = 3000;
-/** A node answers within 5 s. After this silence the page tries the next node. */
+/** A node answers within 5 s. After this silence the console tries the next node. */
 export const TIMEOUT_MS = 6000;
+
+export const PAGES = {
+  overview: 'Overview',
+  locks: 'Locks',
+  sessions: 'Sessions',
+  redis: 'Redis',
+  cluster: 'Cluster',
+  events: 'Events',
+};
+/** The filters of the list, by their parameters in the API. */
+export const FILTERS = {
+  '': 'All',
+  stuck: 'Stuck',
+  waiting: 'Has waiters',
+  overdue: 'Overdue',
+  never_expires: 'Never expires',
+};
+/** The ranges of the charts. Each has 60 steps. */
+export const RANGES_MS = { '10m': HOUR_MS / 6, '30m': HOUR_MS / 2, '1h': HOUR_MS };
+/** The choices that the address holds, with their defaults. `keys` is the prefix of the Redis page. */
+export const CHOICES = {
+  page: 'overview',
+  find: '',
+  prefix: '',
+  filter: '',
+  order: 'name',
+  reverse: '',
+  range: '10m',
+  keys: '',
+};
 
 export const now = () => performance.now();
 
@@ -29,6 +58,8 @@ export const noData = () => ({
   reports: [],
   overview: null,
   detail: null,
+  sessions: null,
+  redis: null,
   /** The last lock event that has arrived. */
   seq: null,
   events: [],
@@ -51,11 +82,7 @@ export const state = {
   failure: null,
   /** The readable name or prefix whose events are shown, written as in the access policy. */
   scope: '*',
-  find: '',
-  prefix: '',
-  list: 'locks',
-  order: 'contention',
-  isReversed: false,
+  ...CHOICES,
   limit: ROWS_MAX,
   /** The `after` of each page of the list up to the one that is shown. */
   pages: [],
@@ -69,15 +96,17 @@ export const state = {
   copied: null,
 };
 
-export const matches = (pattern, name) => (pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern);
+export const matches = (pattern, name) =>
+  pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
 export const mayOperate = (name) => state.rights?.operate.some((pattern) => matches(pattern, name));
 export const mayRead = () => state.rights?.read.length > 0;
 export const isNarrowed = () => Boolean(state.find || state.prefix);
 /** How far back an overview's refusals and losses are complete. For all locks they are counted without their names. */
-export const countedMs = ({ restricted, covers_ms: byLockMs, timeline }) => (isNarrowed() || restricted ? byLockMs : timeline.covers_ms);
+export const countedMs = ({ restricted, covers_ms: byLockMs, timeline }) =>
+  isNarrowed() || restricted ? byLockMs : timeline.covers_ms;
 export const hasNoLeader = () => state.cluster?.leader_id === null;
 export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS && !hasNoLeader();
 export const isUnreachable = () => !state.isStreaming && state.failure !== null && now() - state.heardAt > TIMEOUT_MS;
 
-/** How far the spans of an answer have run on. They stop while the page is not live. */
+/** How far the spans of an answer have run on. They stop while the console is not live. */
 export const elapsed = (answer) => Math.max(0, (state.currentAt ?? 0) - answer.at);

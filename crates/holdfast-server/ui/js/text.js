@@ -4,10 +4,16 @@ import { h } from './dom.js';
 import { HOUR_MS } from './state.js';
 
 export const number = new Intl.NumberFormat('en').format;
-export const count = (amount, singular, plural = `${singular}s`) => `${number(amount)} ${amount === 1 ? singular : plural}`;
+export const count = (amount, singular, plural = `${singular}s`) =>
+  `${number(amount)} ${amount === 1 ? singular : plural}`;
 export const sum = (values) => values.reduce((total, value) => total + value, 0);
 const DATE = new Intl.DateTimeFormat('en-GB', {
-  day: 'numeric', month: 'short', hour: '2-digit', minute: '2-digit', second: '2-digit', timeZoneName: 'short',
+  day: 'numeric',
+  month: 'short',
+  hour: '2-digit',
+  minute: '2-digit',
+  second: '2-digit',
+  timeZoneName: 'short',
 });
 
 /** A time of the leader's wall clock, in the reader's time zone. */
@@ -16,7 +22,12 @@ export const moment = (rfc3339) => h('time', { datetime: rfc3339 }, DATE.format(
 /** A duration in its largest units: "2 h 11 min". */
 export function span(ms, units = 2) {
   const s = Math.max(0, Math.floor(ms / 1000));
-  const parts = [[s / 86_400, 'd'], [(s / 3600) % 24, 'h'], [(s / 60) % 60, 'min'], [s % 60, 's']];
+  const parts = [
+    [s / 86_400, 'd'],
+    [(s / 3600) % 24, 'h'],
+    [(s / 60) % 60, 'min'],
+    [s % 60, 's'],
+  ];
   const first = parts.findIndex(([amount]) => amount >= 1);
   const shown = parts.slice(first, first + units).filter(([amount]) => amount >= 1);
   return shown.map(([amount, unit]) => `${Math.floor(amount)} ${unit}`).join(' ') || '0 s';

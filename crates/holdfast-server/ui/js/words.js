@@ -2,25 +2,27 @@
 
 import { foreign, h, joined, present, t, tag } from './dom.js';
 import { lockLink, ownerLink, sessionLink } from './links.js';
-import { LONG_WAIT_MS } from './state.js';
+import { isTake } from './liveness.js';
 import { count, exactSpan, number, span } from './text.js';
 
-const CAUSES = new Map(Object.entries({
-  released: 'released',
-  expired: 'expired: its lease ran out',
-  forced: 'forced',
-  deleted: 'deleted by another Redis connection',
-  abandoned: 'abandoned: its client disconnected',
-  unclaimed: 'taken back: its node did not answer',
-  handed_over: 'handed over to the next leader',
-  session_expired: 'expired with its session',
-  session_ended: 'released with its session',
-  wait_timeout: 'its wait timed out',
-  limit_changed: 'the limit was lowered',
-  quota_full: 'the quota of its caller is full',
-  wrong_cluster: 'the cluster no longer owns the name',
-  already_done: 'the run of this period is done',
-}));
+const CAUSES = new Map(
+  Object.entries({
+    released: 'released',
+    expired: 'expired: its lease ran out',
+    forced: 'forced',
+    deleted: 'deleted by another Redis connection',
+    abandoned: 'abandoned: its client disconnected',
+    unclaimed: 'taken back: its node did not answer',
+    handed_over: 'handed over to the next leader',
+    session_expired: 'expired with its session',
+    session_ended: 'released with its session',
+    wait_timeout: 'its wait timed out',
+    limit_changed: 'the limit was lowered',
+    quota_full: 'the quota of its caller is full',
+    wrong_cluster: 'the cluster no longer owns the name',
+    already_done: 'the run of this period is done',
+  }),
+);
 const isLoss = (cause) => ['expired', 'session_expired', 'forced'].includes(cause);
 
 export function endingWords(cause, { by, reason }) {
@@ -42,6 +44,7 @@ export function isElection({ holders: [leader] }) {
 export function kindsOf(lock) {
   const attempts = [...lock.holders, ...lock.queue];
   return present([
+    lock.holders.some(isTake) && 'Redis',
     isElection(lock) && 'election',
     lock.limit && 'permits',
     lock.holders[0]?.mode === 'shared' && 'shared',
@@ -52,73 +55,41 @@ export function kindsOf(lock) {
   ]).map((kind) => [' ', tag('quiet', kind)]);
 }
 
-/** The maximum hold cuts the lease short, so the lease does not show when it was renewed. */
-const isCutShort = (holder) => holder.max_left_ms <= holder.expires_in_ms;
-
-/** Clients renew after a third of the TTL. After half of it, a renewal is overdue. */
-export const isSilent = (holder) => !holder.releasing && !isCutShort(holder) && holder.expires_in_ms < holder.ttl_ms / 2;
-
-/** Whether a holder or a session is alive: the fact, and what follows from it. */
-export function liveness(holder, age) {
-  const left = span(holder.expires_in_ms - age);
-  const silence = holder.ttl_ms - holder.expires_in_ms;
-  if (holder.metadata?.via === 'redis' && holder.metadata.expires === false) {
-    return { tone: 'warn', fact: 'never expires', meaning: 'its Redis key has no TTL' };
-  }
-  if (holder.releasing) return { tone: 'quiet', fact: 'released', meaning: `its minimum hold ends in ${left}` };
-  if (isCutShort(holder)) return { tone: 'warn', fact: 'near its maximum hold', meaning: `it ends in ${left}` };
-  if (isSilent(holder)) {
-    const fact = `silent for ${span(Math.min(silence + age, holder.ttl_ms))} of ${exactSpan(holder.ttl_ms)}`;
-    return { tone: 'bad', fact, meaning: `free in ${left} by itself` };
-  }
-  const unless = `free in ${left} by itself unless it renews`;
-  // A session does not show whether it was ever renewed. A hold does, if the renewal came after its grant.
-  if (holder.held_ms === undefined) return { tone: 'quiet', fact: `opened or renewed ${span(silence + age)} ago`, meaning: unless };
-  if (silence >= holder.held_ms) return { tone: 'quiet', fact: 'not renewed yet', meaning: unless };
-  // A short lease is renewed several times between two reads.
-  const ago = span(age < holder.ttl_ms / 3 ? silence + age : silence);
-  if (silence >= LONG_WAIT_MS) return { tone: 'quiet', fact: `renewed ${ago} ago`, meaning: unless };
-  return { tone: 'good', fact: `renewed ${ago} ago`, meaning: 'it lives, though its work may hang' };
-}
-
-export function livenessLine(holder, age) {
-  const { tone, fact, meaning } = liveness(holder, age);
-  return h('p', h(`b.${tone}`, fact), `: ${meaning}`);
-}
-
 /** The kinds that a summary of the overview shows. */
 export function summaryKinds(lock) {
-  const kinds = [lock.election && 'election', lock.limit && 'permits', lock.hold?.session && 'session', lock.delay_ms && 'delay'];
+  const kinds = [
+    lock.redis && 'Redis',
+    lock.election && 'election',
+    lock.limit && 'permits',
+    lock.hold?.session && 'session',
+    lock.delay_ms && 'delay',
+  ];
   return kinds.filter(Boolean).map((kind) => [' ', tag('quiet', kind)]);
 }
 
 export function refusalWords(lock, age) {
   if (lock.last_refused_owner === null) return null;
-  const times = lock.refused_during_hold > 0 && lock.refused_during_hold >= lock.refused
-    ? `${count(lock.refused_during_hold, 'refusal')} during this hold`
-    : `${count(lock.refused, 'refusal')} in the last hour`;
+  const times =
+    lock.refused_during_hold > 0 && lock.refused_during_hold >= lock.refused
+      ? `${count(lock.refused_during_hold, 'refusal')} during this hold`
+      : `${count(lock.refused, 'refusal')} in the last hour`;
   return t`${times}; ${foreign(lock.last_refused_owner)} was refused ${span(lock.last_refused_ms_ago + age, 1)} ago`;
 }
 
-/** Describes a summary of the overview. */
-export function summaryWords(lock, age) {
-  const { hold, holders } = lock;
-  const waiting = lock.election ? count(lock.waiting, 'candidate') : `${number(lock.waiting)} waiting`;
-  return joined([
-    lock.delay_ms && `granted to nobody for ${span(lock.delay_ms - age)} after a loss`,
-    lock.limit && `${lock.permits_out} of ${lock.limit} permits out`,
-    holders === 1 && t`${lock.election ? 'led' : 'held'} ${span(hold.held_ms + age)} by ${foreign(hold.owner)}`,
-    holders > 1 && `${count(holders, 'holder')}, the longest for ${span(hold.held_ms + age)}`,
-    !hold && !lock.delay_ms && (lock.waiting > 0 ? 'kept free for a waiter that needs many at once' : 'free now'),
-    lock.waiting > 0 && `${waiting}, the first for ${span(lock.longest_wait_ms + age)}`,
-    refusalWords(lock, age),
-  ]);
+const isIpv6 = (text) => /^[\da-f:.]+$/i.test(text) && URL.canParse(`http:[${text}]`);
+
+/** The `HOST` of a label `HOST:PID`, as the node finds it. The colons of an IPv6 address separate nothing. */
+function hostOf(owner) {
+  const parts = owner.split(':');
+  const starts = parts.map((_, at) => parts.slice(0, at + 1).join(':'));
+  const withAddress = starts.findLast((start) => isIpv6(start.slice(parts[0].lastIndexOf('@') + 1)));
+  return owner.match(/^[^:]*\[.*?\]/)?.[0] ?? withAddress ?? (parts[0] || owner);
 }
 
 /** Links to all that an owner holds, and its host if the label is `HOST:PID`. */
 export function ownerWords(owner) {
-  const host = owner.match(/^(\[.*\]|[^:]+):/)?.[1];
-  return t`All holds of ${ownerLink(owner)}${host && t`, or of the host ${ownerLink(host)}`}`;
+  const host = hostOf(owner);
+  return t`All holds of ${ownerLink(owner)}${host !== owner && t`, or of the host ${ownerLink(host)}`}`;
 }
 
 /** The other locks of an attempt at many at once. The API leaves out those that the caller may not read. */
@@ -149,10 +120,14 @@ export function optionWords(attempt, age) {
   ];
 }
 
-function holdingWords(lock) {
+function holdingWords(lock, age) {
+  if (lock.plain_key) {
+    const leftMs = lock.plain_key.expires_in_ms;
+    return `A Redis key of this name blocks the lock (${leftMs === null ? 'no TTL' : `${span(leftMs - age)} left`})`;
+  }
   const [first] = lock.holders;
   if (lock.limit) return `${lock.permits_out} of ${lock.limit} permits are out`;
-  if (!first) return 'The lock is free';
+  if (!first) return lock.delay_ms ? 'Nobody holds the lock' : 'The lock is free';
   if (first.mode === 'shared') return `The lock is shared by ${count(lock.holders.length, 'reader')}`;
   if (isElection(lock)) return t`${foreign(first.owner)} leads this election (fence ${first.fence})`;
   return t`The lock is held by ${foreign(first.owner)} (fence ${first.fence})`;
@@ -160,24 +135,40 @@ function holdingWords(lock) {
 
 /** Why the lock does not go on. */
 export function whyWords(lock, age) {
-  const { done, queue: [next] } = lock;
-  const waiting = next ? t`${number(lock.queue_length)} waiting, and ${foreign(next.owner)} is next` : 'nobody waits';
-  return joined([
-    t`${holdingWords(lock)}; ${waiting}.`,
-    next?.permits && `It needs ${count(next.permits, 'permit')}.`,
-    next?.mode === 'exclusive' && lock.holders[0]?.mode === 'shared' && 'It writes, so all readers must finish first.',
-    next?.together_count && t`It takes many locks at once and also needs ${otherLocks(next)}.`,
-    lock.delay_ms && `A lost holder had asked for a delay: nobody gets the lock for ${span(lock.delay_ms - age)}.`,
-    done && t`The run of this period was done by ${foreign(done.owner)} ${span(done.done_ms_ago + age)} ago.`,
-    done && `The next run may start in ${span(done.next_in_ms - age)}.`,
-  ], ' ');
+  const {
+    done,
+    queue: [next],
+  } = lock;
+  const waiting = joined(
+    [
+      next && t`${number(lock.queue_length)} waiting, and ${foreign(next.owner)} is next`,
+      lock.redis_waiting && `${number(lock.redis_waiting)} waiting at the Redis port`,
+    ],
+    '; ',
+  );
+  return joined(
+    [
+      t`${holdingWords(lock, age)}; ${waiting.length > 0 ? waiting : 'nobody waits'}.`,
+      lock.plain_key && 'DEL at the Redis port removes the key.',
+      next?.permits && `It needs ${count(next.permits, 'permit')}.`,
+      next?.mode === 'exclusive' &&
+        lock.holders[0]?.mode === 'shared' &&
+        'It writes, so all readers must finish first.',
+      next?.together_count && t`It takes many locks at once and also needs ${otherLocks(next)}.`,
+      lock.delay_ms && `A lost holder had asked for a delay: nobody gets the lock for ${span(lock.delay_ms - age)}.`,
+      done && t`The run of this period was done by ${foreign(done.owner)} ${span(done.done_ms_ago + age)} ago.`,
+      done && `The next run may start in ${span(done.next_in_ms - age)}.`,
+    ],
+    ' ',
+  );
 }
 
 export function eventWords(event) {
   if (event.name === undefined) return [tag('warn', foreign(event.event)), ' ', foreign(event.detail)];
   const isExplained = event.cause && (event.cause !== event.event || event.by);
   return [
-    h(isLoss(event.cause) ? 'b.bad' : 'span', foreign(event.event.replace('_', ' '))), ' ',
+    h(isLoss(event.cause) ? 'b.bad' : 'span', foreign(event.event.replace('_', ' '))),
+    ' ',
     joined([
       lockLink(event.name),
       foreign(event.owner),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_api::latest::ErrorCode;
-use holdfast_core::Cause;
+use holdfast_core::{Cause, Progress};
 use holdfast_replica::apply::{MetricPrefixes, PrefixMetrics};
 use holdfast_replica::runtime::histogram::{Histogram, Scale};
 use prometheus_client::collector::Collector;
@@ -94,11 +94,32 @@ impl Drop for AcquireCounter {
 pub(crate) struct LockScrape {
     pub(crate) calls: Arc<LockMetrics>,
     pub(crate) groups: Vec<PrefixMetrics>,
+    /// In the order of the groups. Empty while the node catches up.
+    pub(crate) progress: Arc<Vec<Progress>>,
+}
+
+impl LockScrape {
+    fn encode_progress(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
+        let each = || self.calls.groups.names().map(|name| [("group", name)]).zip(self.progress.iter());
+        let seconds = |ms: u64| ms as f64 / 1e3;
+        let waits = each().map(|(labels, group)| (labels, seconds(group.longest_wait_ms)));
+        let help = "The longest current wait for a lock, in a queue or at a Redis port.";
+        out.gauges("holdfast_lock_longest_wait_seconds", help, waits)?;
+        let stalls = each().map(|(labels, group)| (labels, seconds(group.no_progress_ms)));
+        let help =
+            "The longest time without progress: for which a lock has been wanted since its last grant.";
+        out.gauges("holdfast_lock_no_progress_seconds", help, stalls)?;
+        let overdue = each().map(|(labels, group)| (labels, group.overdue));
+        out.gauges("holdfast_lock_overdue_holds", "Holds whose renewal is overdue.", overdue)?;
+        let waiters = each().map(|(labels, group)| (labels, group.redis_waiters));
+        out.gauges("holdfast_lock_redis_waiters", "Clients of all Redis ports that wait for a lock.", waiters)
+    }
 }
 
 impl Collector for LockScrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let mut out = MetricWriter(encoder);
+        self.encode_progress(&mut out)?;
         let each = || self.groups.iter().map(|group| ([("group", &*group.group)], group));
         let held = each().map(|(labels, group)| (labels, group.held.clone()));
         out.histograms(
@@ -149,7 +170,11 @@ mod tests {
 
     fn text_of(metrics: LockMetrics, groups: Vec<PrefixMetrics>) -> String {
         let mut registry = prometheus_client::registry::Registry::default();
-        registry.register_collector(Box::new(LockScrape { calls: Arc::new(metrics), groups }));
+        registry.register_collector(Box::new(LockScrape {
+            calls: Arc::new(metrics),
+            groups,
+            progress: Arc::default(),
+        }));
         let mut text = String::new();
         prometheus_client::encoding::prometheus_text::encode(&mut text, &registry).unwrap();
         text

@@ -5,11 +5,13 @@ use std::fmt;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use holdfast_api::latest::RedisPortStatus;
 use holdfast_core::CallerName;
 use holdfast_core::keys::KeyUsage;
 use holdfast_redis::{Command, ErrorKind};
+use holdfast_replica::requests::Warning;
 use holdfast_replica::runtime::histogram::LatencyHistogram;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
@@ -19,6 +21,12 @@ use super::out::MetricWriter;
 /// The first words of errors that are counted by themselves. A script can make up any other.
 const ERRORS: [&str; 10] =
     ["ERR", "EXECABORT", "LOADING", "NOAUTH", "NOPERM", "NOSCRIPT", "OOM", "WRONGPASS", "WRONGTYPE", "other"];
+
+/// The subjects of the Redis port's warnings. Each makes the cluster's health `degraded`.
+pub const REDIS_WARNINGS: [&str; 3] = ["redis_full", "redis_memory", "redis_clients"];
+const MEMORY_WARNING_PERCENT: u64 = 80;
+/// How long a warning lasts after the last refusal.
+const WARNING_DURATION: Duration = Duration::from_secs(60);
 
 /// The counters of the Redis port and the Sentinel port.
 #[derive(Debug, Default)]
@@ -35,6 +43,8 @@ pub struct RedisMetrics {
     subscriptions: AtomicU64,
     redlock: AtomicU64,
     key_bytes_max: AtomicU64,
+    out_of_memory_at: Mutex<Option<Instant>>,
+    client_refused_at: Mutex<Option<Instant>>,
 }
 
 struct Connected<'a>(&'a RedisMetrics);
@@ -75,6 +85,42 @@ impl RedisMetrics {
     pub fn count_error(&self, kind: ErrorKind) {
         let at = ERRORS.iter().position(|known| Some(*known) == kind.code()).unwrap_or(ERRORS.len() - 1);
         self.errors[at].fetch_add(1, Relaxed);
+        if ERRORS[at] == "OOM" {
+            *lock(&self.out_of_memory_at) = Some(Instant::now());
+        } else if kind == ErrorKind::TooManyClients {
+            *lock(&self.client_refused_at) = Some(Instant::now());
+        }
+    }
+
+    /// What is wrong with the port while all keys have so many bytes.
+    pub(crate) fn warnings(&self, bytes: u64) -> Vec<Warning> {
+        let max = self.key_bytes_max.load(Relaxed);
+        let percent = bytes.saturating_mul(100).checked_div(max).unwrap_or(0);
+        let is_recent =
+            |at: &Mutex<Option<Instant>>| lock(at).is_some_and(|at| at.elapsed() < WARNING_DURATION);
+        let is_nearly_full = percent >= MEMORY_WARNING_PERCENT;
+        let found = [
+            (is_nearly_full && is_recent(&self.out_of_memory_at))
+                .then(|| "the Redis key space is full: takes and other writes are refused with OOM".into()),
+            is_nearly_full.then(|| {
+                format!("the Redis keys use {percent} % of their memory ({bytes} of {max} bytes). Delete keys, or raise --redis-max-memory")
+            }),
+            is_recent(&self.client_refused_at).then(|| {
+                "the Redis port has refused clients at its limit of connections. Raise the limit of descriptors, or shrink the clients' pools".into()
+            }),
+        ];
+        let found = REDIS_WARNINGS.into_iter().zip(found);
+        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
+    }
+
+    pub(crate) fn report(&self, id: u64) -> RedisPortStatus {
+        RedisPortStatus {
+            id,
+            bytes_max: self.key_bytes_max.load(Relaxed),
+            connections: self.connections.load(Relaxed),
+            commands: self.commands().values().map(|(count, _)| count).sum(),
+            errors: self.errors().map(|(word, count)| (word.to_owned(), count)).collect(),
+        }
     }
 
     /// How many clients wait in `BLPOP`.

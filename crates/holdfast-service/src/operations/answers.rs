@@ -3,10 +3,13 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use holdfast_api::latest::{
-    AttemptState, AttemptStatus, DoneRun, Grant, Holder, Lock, LockState, Mode, Released, SLOTS_GRANTED_MAX,
-    SLOTS_LISTED_MAX, Token, Waiter,
+    AttemptState, AttemptStatus, DoneRun, Grant, Holder, Lock, LockState, Mode, PlainKey, RedisWaiter,
+    Released, SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX, Token, Waiter,
 };
-use holdfast_core::{DoneView, HolderView, LockName, LockView, Lookup, Metadata, Share, WaiterView};
+use holdfast_core::{
+    DoneView, HolderView, LockName, LockView, Lookup, Metadata, RedisWaiters, Share, WAITERS_LISTED_MAX,
+    WaitMethod, WaiterView,
+};
 use holdfast_replica::requests::Consistency;
 use serde_json::Value;
 
@@ -37,7 +40,13 @@ pub(super) fn released(lock: &LockName, released: &holdfast_core::command::Relea
     }
 }
 
-pub(super) fn lock(view: &LockView, consistency: Consistency) -> Lock {
+pub(super) fn lock(
+    view: &LockView,
+    plain_key: Option<holdfast_core::PlainKey>,
+    redis_waiters: &RedisWaiters,
+    consistency: Consistency,
+) -> Lock {
+    let redis_waiters = redis_waiters.get(&view.name).map_or(&[][..], Vec::as_slice);
     Lock {
         name: view.name.as_str().into(),
         state: if view.holders.is_empty() { LockState::Free } else { LockState::Held },
@@ -46,6 +55,9 @@ pub(super) fn lock(view: &LockView, consistency: Consistency) -> Lock {
         permits_out: view.limit.map(|_| view.permits_out()),
         queue: view.queue.iter().map(waiter).collect(),
         queue_length: view.queue_length,
+        redis_waiters: redis_waiters.iter().take(WAITERS_LISTED_MAX).map(redis_waiter).collect(),
+        redis_waiting: redis_waiters.len() as u64,
+        plain_key: plain_key.map(|key| PlainKey { expires_in_ms: key.expires_in_ms }),
         seq: view.seq,
         stale: consistency == Consistency::Stale,
         delay_ms: view.delay_ms,
@@ -76,6 +88,15 @@ pub(super) fn waiter(waiter: &WaiterView) -> Waiter {
         caller: waiter.owner.caller().map(Into::into),
         waiting_ms: waiter.waiting_ms,
     }
+}
+
+fn redis_waiter(waiter: &holdfast_core::RedisWaiter) -> RedisWaiter {
+    let method = match waiter.method {
+        WaitMethod::Polling => "polling",
+        WaitMethod::Blocked => "blocked",
+        WaitMethod::Subscribed => "subscribed",
+    };
+    RedisWaiter { owner: waiter.owner.to_string(), method: method.into(), waiting_ms: waiter.waiting_ms }
 }
 
 pub(super) fn done_run(done: DoneView) -> DoneRun {

@@ -31,7 +31,8 @@ impl Service {
     /// Shows the members and the health of the cluster, as this node sees them.
     pub async fn get_cluster(&self, context: &RequestContext) -> ServiceResult<Cluster> {
         self.run(context, Operation::GetCluster, Scope::Any, || async move {
-            Ok(cluster_status(self.replica.cluster().await))
+            let status = self.replica.cluster().await;
+            Ok(cluster_status(status, &self.overview.cluster.borrow()))
         })
         .await
     }

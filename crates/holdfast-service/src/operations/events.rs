@@ -97,9 +97,10 @@ impl Service {
         lock: &LockName,
         before: Option<Fence>,
         limit: usize,
+        consistency: Consistency,
     ) -> ServiceResult<PastHolds> {
         self.run(context, Operation::GetHistory, Scope::Lock(lock), || async move {
-            let history = self.replica.history(lock.clone()).await?;
+            let history = self.replica.history(lock.clone(), consistency).await?;
             let mut holds = self.read_disk(move || history.page(before, limit + 1)).await?;
             let has_more = holds.len() > limit;
             holds.truncate(limit);

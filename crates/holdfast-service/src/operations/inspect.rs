@@ -1,8 +1,8 @@
 //! Reading one lock: its holders and queue, its fences, and what blocks it.
 
 use holdfast_api::latest::{FenceCheck, Lock, Why};
-use holdfast_core::keys::{Found, Key, TakeView, TimeLeft};
-use holdfast_core::{ClusterTime, Fence, LockName, LockTable, LockView, Share, Wait};
+use holdfast_core::keys::TakeView;
+use holdfast_core::{Fence, LockName, LockTable, LockView, PlainKey, Share, Wait};
 use holdfast_replica::requests::Consistency;
 
 use super::answers;
@@ -47,8 +47,9 @@ impl Service {
     }
 
     async fn read_lock(&self, lock: &LockName, consistency: Consistency) -> ServiceResult<Lock> {
-        let view = self.replica.read(consistency, |table, now| table.view(lock, now)).await?;
-        Ok(answers::lock(&view, consistency))
+        let read = |table: &LockTable, now| (table.view(lock, now), table.plain_key(lock, now));
+        let (view, plain_key) = self.replica.read(consistency, read).await?;
+        Ok(answers::lock(&view, plain_key, &self.redis_clients.waiters(Some(lock)), consistency))
     }
 
     /// Checks whether a fence belongs to a current hold.
@@ -68,7 +69,7 @@ impl Service {
             let (current, sole, held, events) = self.replica.read(Consistency::Linearizable, read).await?;
             let mut highest = sole.or_else(|| events?.highest_fence(lock));
             if highest.is_none() {
-                let history = self.replica.history(lock.clone()).await?;
+                let history = self.replica.history(lock.clone(), Consistency::Linearizable).await?;
                 highest = self.read_disk(move || history.highest_fence()).await?.max(held);
             }
             let highest = highest.map_or(0, |fence| fence.0);
@@ -91,10 +92,12 @@ impl Service {
     async fn read_why(&self, lock: &LockName, consistency: Consistency) -> ServiceResult<Why> {
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
-            (table.view(lock, now), plain_key(table, lock, now), table.done_run(lock, now), is_owned)
+            (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned)
         };
         let (view, plain_key, done, is_owned) = self.replica.read(consistency, read).await?;
-        let mut why = sentence(&view, plain_key);
+        let redis_waiters = Box::pin(self.redis_clients.current_waiters(&self.replica, lock)).await;
+        let shown = answers::lock(&view, plain_key, &redis_waiters, consistency);
+        let mut why = sentence(&view, plain_key, shown.redis_waiting);
         if !is_owned {
             why.insert_str(0, "This cluster does not own the name, so ask the one that does. Here: ");
         }
@@ -118,7 +121,10 @@ impl Service {
             seq,
             stale,
             delay_ms,
-        } = answers::lock(&view, consistency);
+            redis_waiters,
+            redis_waiting,
+            plain_key,
+        } = shown;
         Ok(Why {
             name,
             state,
@@ -126,6 +132,9 @@ impl Service {
             holders,
             ahead,
             queue_length,
+            redis_waiters,
+            redis_waiting,
+            plain_key,
             delay_ms,
             done,
             limit,
@@ -136,37 +145,22 @@ impl Service {
     }
 }
 
-/// How long a Redis key that was never taken, such as a counter, blocks the lock of its name.
-fn plain_key(table: &LockTable, lock: &LockName, now: ClusterTime) -> TimeLeft {
-    let (mut draft, key) = (table.draft(now, 0), Key::of_lock(lock));
-    let is_plain = matches!(draft.peek(&key), Found::Value(_)) && draft.taker(&key).is_none();
-    if is_plain { draft.time_left(&key) } else { TimeLeft::Absent }
-}
-
-/// Describes the holders and the queue.
-fn sentence(view: &LockView, plain_key: TimeLeft) -> String {
+/// Describes the holders and the waiters.
+fn sentence(view: &LockView, plain_key: Option<PlainKey>, redis_waiting: u64) -> String {
     if let (Some(delay_ms), []) = (view.delay_ms, &view.holders[..]) {
-        let (left, waiting) = (seconds(delay_ms), view.queue_length);
+        let (left, waiting) = (seconds(delay_ms), view.queue_length + redis_waiting);
         return format!(
             "Nobody is granted the lock for another {left} s, as its last holder was lost and had asked for a delay; \
              {waiting} wait."
         );
     }
-    let waiting = match view.queue_length {
-        0 => "nobody waits".to_owned(),
-        1 => "1 waits and goes before you".to_owned(),
-        many => format!("{many} wait and go before you"),
-    };
+    let waiting = waiting_words(view.queue_length, redis_waiting);
     let left = |ms| format!("{} s left", seconds(ms));
-    let blocked_by_key = |left: &str| {
-        format!(
+    if let Some(key) = plain_key {
+        let left = key.expires_in_ms.map_or_else(|| NO_TTL.into(), left);
+        return format!(
             "A Redis key of this name blocks the lock ({left}); {waiting}. DEL at the Redis port removes the key."
-        )
-    };
-    match plain_key {
-        TimeLeft::Absent => {}
-        TimeLeft::Forever => return blocked_by_key(NO_TTL),
-        TimeLeft::Ms(ms) => return blocked_by_key(&left(ms)),
+        );
     }
     let holder = |holder: &holdfast_core::HolderView| {
         let left = if holder.metadata.as_json() == TakeView::METADATA_WITHOUT_TTL {
@@ -182,7 +176,7 @@ fn sentence(view: &LockView, plain_key: TimeLeft) -> String {
     }
     let holders = holders.join(", ");
     match (view.limit, &view.holders[..]) {
-        (_, []) if view.queue_length == 0 => "The lock is free.".to_owned(),
+        (_, []) if view.queue_length + redis_waiting == 0 => "The lock is free.".to_owned(),
         (_, []) => format!("The lock is free, but {waiting}."),
         (Some(limit), _) => {
             format!("{} of {limit} permits are out, held by {holders}; {waiting}.", view.permits_out())
@@ -191,6 +185,20 @@ fn sentence(view: &LockView, plain_key: TimeLeft) -> String {
             format!("The lock is shared by {holders}; {waiting}.")
         }
         (None, _) => format!("The lock is held by {holders}; {waiting}."),
+    }
+}
+
+fn waiting_words(queued: u64, at_redis_ports: u64) -> String {
+    let in_queue = match queued {
+        1 => "1 waits and goes before you".to_owned(),
+        many => format!("{many} wait and go before you"),
+    };
+    let verb = if at_redis_ports == 1 { "waits" } else { "wait" };
+    match (queued, at_redis_ports) {
+        (0, 0) => "nobody waits".into(),
+        (_, 0) => in_queue,
+        (0, _) => format!("{at_redis_ports} {verb} at the Redis port"),
+        _ => format!("{in_queue}, and {at_redis_ports} more {verb} at the Redis port"),
     }
 }
 

@@ -1,8 +1,10 @@
 //! What a node says about itself: readiness, metrics, and the digest of its state.
 
+use std::sync::Arc;
+
 use holdfast_access::Need;
 use holdfast_api::latest::{Digest, ErrorCode};
-use holdfast_core::LockTable;
+use holdfast_core::{LockTable, Progress};
 use holdfast_replica::requests::{Consistency, NodeStatus};
 
 use crate::context::{Protocol, RequestContext};
@@ -71,12 +73,27 @@ impl Service {
                 issuers: revision.issuers.values().map(|issuer| issuer.status()).collect(),
                 usage: self.replica.read(Consistency::Stale, usage).await.unwrap_or_default(),
             };
-            let locks = LockScrape { calls: self.lock_metrics.clone(), groups: self.replica.lock_metrics() };
+            let progress = self.progress().await.unwrap_or_default();
+            let locks = LockScrape {
+                calls: self.lock_metrics.clone(),
+                groups: self.replica.lock_metrics(),
+                progress,
+            };
             let keys = self.replica.read(Consistency::Stale, |table, _| table.key_usage()).await;
             let redis = RedisScrape { port: self.redis_metrics.clone(), keys: keys.unwrap_or_default() };
             Ok(ServiceMetrics { locks, backups: BackupMetrics(self.backups.clone()), access, redis })
         })
         .await
+    }
+
+    /// It asks no leader, so that a scrape never waits for one.
+    async fn progress(&self) -> ServiceResult<Arc<Vec<Progress>>> {
+        let now = self.replica.estimated_now();
+        let scan = self.replica.read(Consistency::Stale, |table, _| table.scan(now)).await?;
+        let scan = scan.with_redis_waiters(self.redis_clients.waiters(None));
+        let groups = self.replica.metric_prefixes().clone();
+        let sum_up = move |(): &()| scan.progress(groups.names().len(), |name| groups.of(name));
+        Ok(self.overview.progress_scans.shared((), sum_up).await?)
     }
 
     /// Hashes the replicated state. The hash is equal on all nodes at the same log index.

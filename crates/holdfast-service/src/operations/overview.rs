@@ -1,10 +1,10 @@
 //! Lists of locks, and the details of one lock.
 
 use holdfast_access::{Need, Right};
-use holdfast_api::latest::{AttemptOptions, LockDetails, LockList};
+use holdfast_api::latest::{AttemptOptions, Lock, LockDetails, LockList};
 use holdfast_core::{
-    ClusterTime, Criteria, LockName, LockPage, LockRow, LockTable, LockView, OptionsView, Order, RANKED_MAX,
-    SurveyPage, SurveyQuery,
+    ClusterTime, Criteria, LockName, LockPage, LockRow, LockTable, LockView, MINUTE_MS, OptionsView, Order,
+    RANKED_MAX, SurveyPage, SurveyQuery,
 };
 use holdfast_replica::requests::Consistency;
 
@@ -58,7 +58,7 @@ impl Service {
                 ListOrder::Held => self.ranked(selection, criteria, Order::Held, limit, consistency).await?,
             };
             Ok(LockList {
-                locks: page.locks.iter().map(|view| answers::lock(view, consistency)).collect(),
+                locks: self.lock_answers(&page.locks, consistency).await,
                 next: page.next.as_ref().map(LockName::to_string),
                 total,
                 seq: page.seq,
@@ -66,6 +66,25 @@ impl Service {
             })
         })
         .await
+    }
+
+    /// Adds what the Redis ports know of each lock.
+    async fn lock_answers(&self, views: &[LockView], consistency: Consistency) -> Vec<Lock> {
+        let read =
+            |table: &LockTable, now| views.iter().map(|view| table.plain_key(&view.name, now)).collect();
+        // A node that is catching up answers a linearizable read, but no stale one.
+        let plain_keys: Vec<_> =
+            self.replica.read(Consistency::Stale, read).await.unwrap_or_else(|_| vec![None; views.len()]);
+        let waiters = self.redis_clients.waiters(None);
+        views
+            .iter()
+            .zip(plain_keys)
+            .map(|(view, key)| answers::lock(view, key, &waiters, consistency))
+            .collect()
+    }
+
+    fn has_waiters(&self, lock: &LockView) -> bool {
+        lock.queue_length > 0 || !self.redis_clients.waiters(Some(&lock.name)).is_empty()
     }
 
     /// The page has the `seq` of the scan, so that a watch from there misses nothing.
@@ -99,24 +118,28 @@ impl Service {
         let scan = self.scan(consistency).await?;
         let (now, filter) = (scan.now(), selection.filter(criteria));
         let page = SurveyPage { order, is_reversed: false, after: None, limit: limit.min(RANKED_MAX) };
-        let surveyed =
-            self.survey(scan, SurveyQuery { filter, parent: String::new(), page }, consistency).await?;
+        let surveyed = self
+            .survey(
+                scan,
+                SurveyQuery { filter, parent: String::new(), page, step_ms: MINUTE_MS },
+                consistency,
+            )
+            .await?;
         let (rows, totals, is_held) = (&surveyed.survey.locks, surveyed.survey.totals, order == Order::Held);
         let name = |row: &LockRow| LockName::new(&row.name).ok();
         let names: Vec<_> = rows.iter().filter_map(name).collect();
         let mut locks = self.views(&names, now).await?;
-        locks.retain(|lock| if is_held { !lock.holders.is_empty() } else { lock.queue_length > 0 });
+        locks.retain(|lock| if is_held { !lock.holders.is_empty() } else { self.has_waiters(lock) });
         let total = if is_held { totals.held } else { totals.waited_for };
         Ok((LockPage { locks, next: None, seq: surveyed.seq }, Some(total)))
     }
 
     /// Reads those of the locks that are still in use. The scan before it has made this node catch up.
     async fn views(&self, names: &[LockName], now: ClusterTime) -> ServiceResult<Vec<LockView>> {
-        let is_in_use =
-            |lock: &LockView| !lock.holders.is_empty() || lock.queue_length > 0 || lock.delay_ms.is_some();
-        let read =
-            |table: &LockTable, _| names.iter().map(|name| table.view(name, now)).filter(is_in_use).collect();
-        Ok(self.replica.read(Consistency::Stale, read).await?)
+        let read = |table: &LockTable, _| names.iter().map(|name| table.view(name, now)).collect();
+        let mut views: Vec<_> = self.replica.read(Consistency::Stale, read).await?;
+        views.retain(|lock| !lock.holders.is_empty() || self.has_waiters(lock) || lock.delay_ms.is_some());
+        Ok(views)
     }
 
     /// Shows a lock with the options of each holder and waiter.
@@ -129,12 +152,13 @@ impl Service {
         self.run(context, Operation::GetLockDetails, Scope::Lock(lock), || async move {
             let read = |table: &LockTable, now| {
                 let options = [table.holder_options(lock), table.waiter_options(lock)];
-                (table.view(lock, now), table.done_run(lock, now), options)
+                (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), options)
             };
-            let (view, done, options) = self.replica.read(consistency, read).await?;
+            let (view, plain_key, done, options) = self.replica.read(consistency, read).await?;
             let [holder_options, waiter_options] =
                 options.map(|views| views.iter().map(|view| self.attempt_options(context, view)).collect());
-            let (lock, done) = (answers::lock(&view, consistency), done.map(answers::done_run));
+            let lock = answers::lock(&view, plain_key, &self.redis_clients.waiters(Some(lock)), consistency);
+            let done = done.map(answers::done_run);
             Ok(LockDetails { lock, holder_options, waiter_options, done })
         })
         .await

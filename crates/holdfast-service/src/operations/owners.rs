@@ -42,6 +42,10 @@ impl Service {
         self.run(context, Operation::ListHolds, Scope::Selection(selection), || async move {
             let wanted = Wanted { selection, owner: &owner, max_fence: Fence::MAX, limit };
             let found = self.attempts(context, Right::Read, wanted, consistency).await?;
+            let redis_connections = match found.takers.is_empty() {
+                true => None,
+                false => Some(self.redis_clients.connections_of(&self.replica, owner.as_str()).await),
+            };
             let hold = |(lock, owner, fence): &(LockName, Owner, Fence)| OwnerHold {
                 name: lock.to_string(),
                 owner: owner.to_string(),
@@ -56,6 +60,8 @@ impl Service {
                 holds_total: found.holds_total,
                 waits: found.waits.iter().map(wait).collect(),
                 waits_total: found.waits_total,
+                redis_takers: found.takers.len() as u64,
+                redis_connections,
                 max_fence: found.highest_fence.map(|fence| fence.0),
             })
         })

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use holdfast_access::Right;
 use holdfast_api::latest::{
-    Activity, Durations, HoldSummary, LockState, LockSummary, LockTotals, LostHold, Overview, PrefixTotals,
-    Timeline, TimelineStep,
+    Activity, Durations, HoldSummary, HostSummary, LockState, LockSummary, LockTotals, LostHold, Overview,
+    PrefixTotals, Timeline, TimelineStep,
 };
 use holdfast_core::{
-    Counts, Criteria, Filter, HOUR_MS, HoldRow, LockName, LockRow, LockScan, LossRow, Order, Owner, STEP_MS,
-    SurveyPage, SurveyQuery, Totals,
+    Counts, Criteria, Filter, HOUR_MS, HoldRow, HostRow, LockName, LockRow, LockScan, LossRow, Order, Owner,
+    STEP_MS, SurveyPage, SurveyQuery, Totals,
 };
 use holdfast_replica::requests::Consistency;
 use tokio::time::Instant;
@@ -28,14 +28,19 @@ impl Service {
         selection: &Selection,
         criteria: Criteria,
         page: SurveyPage,
+        step_ms: u64,
         consistency: Consistency,
     ) -> ServiceResult<Overview> {
         self.run(context, Operation::GetOverview, Scope::Selection(selection), || async move {
             let scan = self.scan(consistency).await?;
             let ranges = self.ranges_with(context, Right::Read, selection);
             let (restricted, is_by_name) = (!ranges.contains(&selection.range()), page.order == Order::Name);
-            let query =
-                SurveyQuery { filter: Filter::new(ranges, criteria), parent: selection.start().into(), page };
+            let query = SurveyQuery {
+                filter: Filter::new(ranges, criteria),
+                parent: selection.start().into(),
+                page,
+                step_ms,
+            };
             let Surveyed { survey, seq, at } = &*self.survey(scan, query, consistency).await?;
             let prefix = |(prefix, sums): &(String, Totals)| PrefixTotals {
                 prefix: prefix.clone(),
@@ -55,6 +60,8 @@ impl Service {
                 prefixes_total: survey.prefixes_total,
                 losses: survey.losses.iter().map(lost_hold).collect(),
                 losses_total: survey.losses_total,
+                hosts: survey.hosts.iter().map(host).collect(),
+                hosts_total: survey.hosts_total,
                 timeline: Timeline {
                     step_ms: survey.timeline.step_ms,
                     covers_ms: survey.timeline.covers_ms,
@@ -101,7 +108,8 @@ impl Service {
     }
 
     pub(super) async fn scan(&self, consistency: Consistency) -> ServiceResult<LockScan> {
-        Ok(self.replica.read(consistency, |table, now| table.scan(now)).await?)
+        let scan = self.replica.read(consistency, |table, now| table.scan(now)).await?;
+        Ok(scan.with_redis_waiters(self.redis_clients.waiters(None)))
     }
 
     pub(super) async fn survey(
@@ -117,8 +125,25 @@ impl Service {
 }
 
 fn totals(totals: &Totals) -> LockTotals {
-    let Totals { locks, held, contended, waiting, standby, refused, lost, .. } = *totals;
-    LockTotals { locks, held, contended, waiting, standby, refused, lost }
+    let Totals {
+        locks,
+        held,
+        contended,
+        waiting,
+        standby,
+        refused,
+        lost,
+        stuck,
+        overdue,
+        never_expiring,
+        ..
+    } = *totals;
+    LockTotals { locks, held, contended, stuck, overdue, never_expiring, waiting, standby, refused, lost }
+}
+
+fn host(row: &HostRow) -> HostSummary {
+    let HostRow { host, overdue, expires_in_ms, lost, lost_ms_ago, first_lock } = row.clone();
+    HostSummary { host, overdue, expires_in_ms, lost, lost_ms_ago, first_lock }
 }
 
 fn summary(row: &LockRow) -> LockSummary {
@@ -127,7 +152,11 @@ fn summary(row: &LockRow) -> LockSummary {
         holders: row.holders,
         hold: row.hold.as_ref().map(hold),
         election: row.is_election,
-        silent: row.is_silent,
+        redis: row.is_take,
+        blocked_by_key: row.plain_key.is_some(),
+        no_progress_ms: row.demand.no_progress_ms,
+        stuck: row.demand.is_stuck(),
+        silent: row.demand.overdue > 0,
         limit: row.permits.map(|(_, limit)| limit),
         permits_out: row.permits.map(|(out, _)| out),
         delay_ms: row.delay_ms,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Instant, SystemTime};
 
-use holdfast_api::latest::{Cluster, ClusterEvent, Member};
+use holdfast_api::latest::{Cluster, ClusterEvent, Member, MemberUrl};
 
 const EVENTS_MAX: usize = 200;
 
@@ -37,6 +37,10 @@ impl ClusterLog {
     /// The last known client URL of each member, also of those that are down.
     pub(crate) fn client_urls(&self) -> impl Iterator<Item = &str> {
         self.answered.values().filter_map(|member| member.client_url.as_deref())
+    }
+
+    pub(super) fn last_known_url(&self, id: u64) -> Option<MemberUrl> {
+        Some(MemberUrl { id, client_url: self.answered.get(&id)?.client_url.clone()? })
     }
 
     pub(crate) fn knows_all_urls(&self) -> bool {

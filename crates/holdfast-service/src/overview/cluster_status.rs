@@ -6,7 +6,13 @@ use holdfast_api::latest::{
 use holdfast_core::upstream::Phase;
 use holdfast_replica::requests::{ClusterStatus, HealthStatus, Role};
 
-pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
+use super::cluster_log::ClusterLog;
+use crate::metrics::REDIS_WARNINGS;
+
+pub(crate) fn cluster_status(status: ClusterStatus, log: &ClusterLog) -> Cluster {
+    let health = health(&status);
+    let silent = status.members.iter().filter(|member| member.role.is_none());
+    let last_known_urls = silent.filter_map(|member| log.last_known_url(member.id)).collect();
     let plain_callers = status.members.iter().flat_map(plain_callers).collect();
     let leader_priorities = status.members.iter().filter_map(leader_priority).collect();
     let members = status
@@ -14,9 +20,7 @@ pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
         .into_iter()
         .map(|member| Member {
             id: member.id,
-            // A member that did not answer gets the role that the membership implies.
-            role: role(member.role.unwrap_or(if member.voter { Role::Follower } else { Role::Learner }))
-                .into(),
+            role: member.role.map_or("unknown", role).into(),
             voter: member.voter,
             peer_addr: member.peer_addr,
             client_url: member.client_url,
@@ -40,7 +44,8 @@ pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
         members,
         plain_callers,
         redis_store: has_forwarded.then(|| status.upstream.into()),
-        health: ClusterHealth { status: health(status.health.status).into(), reasons: status.health.reasons },
+        last_known_urls,
+        health,
     }
 }
 
@@ -75,12 +80,29 @@ fn version_range(speaks: holdfast_core::VersionRange) -> VersionRange {
     VersionRange { oldest: speaks.oldest.0, newest: speaks.newest.0 }
 }
 
-fn health(status: HealthStatus) -> &'static str {
-    match status {
-        HealthStatus::Ok => "ok",
-        HealthStatus::Degraded => "degraded",
-        HealthStatus::Down => "down",
+/// Adds the warnings of the Redis ports, and says when this node cannot speak for the cluster.
+fn health(status: &ClusterStatus) -> ClusterHealth {
+    let mut reasons = status.health.reasons.clone();
+    let voters = status.members.iter().filter(|member| member.voter);
+    let reached = voters.clone().filter(|member| member.role.is_some()).count();
+    let (id, all) = (status.node_id, voters.count());
+    if status.leader_id.is_none() && all - reached > all / 2 {
+        reasons.push(format!(
+            "node {id} reaches {reached} of {all} voters: if it is cut off, the others may still serve"
+        ));
     }
+    let warnings =
+        status.members.iter().flat_map(|member| &member.vitals).flat_map(|vitals| &vitals.warnings);
+    for subject in REDIS_WARNINGS {
+        reasons
+            .extend(warnings.clone().find(|(about, _)| about == subject).map(|(_, detail)| detail.clone()));
+    }
+    let word = match status.health.status {
+        HealthStatus::Ok if reasons.is_empty() => "ok",
+        HealthStatus::Ok | HealthStatus::Degraded => "degraded",
+        HealthStatus::Down => "down",
+    };
+    ClusterHealth { status: word.into(), reasons }
 }
 
 fn role(role: Role) -> &'static str {

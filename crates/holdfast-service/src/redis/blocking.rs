@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::WaitMethod;
 use holdfast_core::keys::{Draft, Found, Key, Value};
 use holdfast_redis::{Access, BlockingPop, ErrorKind, Reply, blocking_timeout, execute};
 use holdfast_replica::requests::{Consistency, KeyCall};
@@ -19,6 +20,7 @@ use super::liveness::{ClientLiveness, Taking};
 use super::state::RedisService;
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
+use crate::redis_clients::Signal;
 
 /// How soon a waiter looks again while an earlier one has not taken its element.
 const TURN_INTERVAL: Duration = Duration::from_millis(20);
@@ -69,6 +71,9 @@ impl RedisService {
         let mut stop = pin!(stop);
         let mut turn = None;
         let mut _blocked = None;
+        let mut _sleeping = None;
+        let forced = Arc::new(Notify::new());
+        let signal = Signal { method: WaitMethod::Blocked, db: caller.db, name: &request.args[1] };
         loop {
             let filled = match self.look(&pop, turn.take()).await? {
                 Look::Answered(reply) => return Ok(reply),
@@ -90,6 +95,8 @@ impl RedisService {
             }
             if !pop.has_blocked {
                 _blocked = Some(self.begin_blocking(&pop.call)?);
+                let forced = forced.clone();
+                _sleeping = self.begin_sleep(caller, &signal, move || forced.notify_one());
                 pop.has_blocked = true;
                 liveness.set_taking(Taking::AmongOther);
             }
@@ -103,6 +110,7 @@ impl RedisService {
             tokio::select! {
                 () = wake.notified() => {}
                 () = until(next_look) => {}
+                () = forced.notified() => return Ok(forced_end(request, &signal)),
                 () = liveness.gone() => return Ok(Reply::NullArray),
                 () = &mut stop => return Err(shutting_down()),
             }
@@ -216,6 +224,14 @@ impl RedisService {
             }
             None => Look::Filled(filled),
         }
+    }
+}
+
+/// python-redis-lock takes null for the end of its timeout, so it gets the element that its release would have pushed.
+fn forced_end(request: &Request, signal: &Signal<'_>) -> Reply {
+    match request.command.name == "blpop" && signal.known_lock().is_some() {
+        true => Reply::Array(vec![Reply::Bulk(request.args[1].clone()), Reply::bulk("1")]),
+        false => Reply::NullArray,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Who sends a command, and what it asks for.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,12 +27,12 @@ pub struct RedisCaller {
 impl RedisCaller {
     /// A new connection.
     pub fn new(client: Client, connection: u64) -> Self {
-        Self { db: 0, time_lost: Duration::ZERO, owner: unnamed(&client), client, connection }
+        Self { db: 0, time_lost: Duration::ZERO, owner: owner_of("", client.address), client, connection }
     }
 
     /// Sets the owner of its takes. An empty name removes it.
     pub fn set_name(&mut self, name: &str) {
-        self.owner = Owner::new(name).unwrap_or_else(|_| unnamed(&self.client));
+        self.owner = owner_of(name, self.client.address);
     }
 
     /// By when a command that begins now has to be answered.
@@ -45,10 +46,10 @@ impl RedisCaller {
     }
 }
 
-/// Most clients set no name. Their address lets an operator find the holder.
-fn unnamed(client: &Client) -> Owner {
-    let name = client.address.map(|address| format!("redis@{}", address.ip().to_canonical()));
-    name.and_then(|name| Owner::new(&name).ok()).unwrap_or_default()
+/// The owner of a connection's takes. Most clients set no name. Their address lets an operator find the holder.
+pub fn owner_of(name: &str, address: Option<SocketAddr>) -> Owner {
+    let unnamed = || Owner::new(&format!("redis@{}", address?.ip().to_canonical())).ok();
+    Owner::new(name).ok().or_else(unnamed).unwrap_or_default()
 }
 
 /// A known command with the right number of arguments.

@@ -13,6 +13,7 @@ use holdfast_redis::{REPLY_BYTES_MAX, Reply, glob_matches_within};
 use serde::{Deserialize, Serialize};
 
 use super::mailbox::Mailbox;
+use crate::redis_clients::Sleeping;
 
 /// The most channels and patterns of one connection, and of a node.
 const SUBSCRIPTIONS_MAX: usize = 10_000;
@@ -84,6 +85,8 @@ pub struct Subscriber {
     quota: Option<(CallerName, usize)>,
     mailbox: Arc<Mailbox>,
     names: [BTreeSet<Bytes>; 2],
+    /// The channels on which it waits for a lock.
+    pub(super) sleeps: BTreeMap<Bytes, Sleeping>,
     /// The access policy under which its subscriptions were last checked.
     pub(super) checked_revision: AtomicU64,
 }
@@ -96,6 +99,7 @@ impl Channels {
             quota: None,
             mailbox: Arc::new(Mailbox::new(self.waiting_bytes.clone())),
             names: Default::default(),
+            sleeps: BTreeMap::new(),
             checked_revision: AtomicU64::new(u64::MAX),
         }
     }
@@ -226,6 +230,9 @@ impl Subscriber {
         }
         self.channels.subscriptions.fetch_sub(1, Relaxed);
         self.count_for_caller(-1);
+        if topic == Topic::Channel {
+            self.sleeps.remove(name);
+        }
         let names = &mut self.channels.topics()[topic as usize];
         let is_unused = names.get_mut(name).is_some_and(|subscriptions| {
             subscriptions.remove(&self.id);
@@ -302,6 +309,14 @@ impl Subscriber {
         let count = counts.remove(caller).unwrap_or(0).saturating_add_signed(change);
         counts.extend((count > 0).then(|| (caller.clone(), count)));
         count
+    }
+
+    /// A function that sends a message to this subscriber alone.
+    pub(super) fn sender(&self, channel: Bytes, payload: &'static str) -> impl Fn() + Send + use<> {
+        let mailbox = self.mailbox.clone();
+        let bytes = MESSAGE_OVERHEAD_BYTES + channel.len();
+        let push = Reply::Push(vec![Reply::bulk("message"), Reply::Bulk(channel), Reply::bulk(payload)]);
+        move || mailbox.push(&push, bytes)
     }
 
     pub(super) fn take_messages(&self) -> Vec<Reply> {

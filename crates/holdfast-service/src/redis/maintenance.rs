@@ -47,6 +47,8 @@ impl RedisService {
         service.replica.on_key_changes(Arc::new(move |item| feed.report(item)));
         service.redis_metrics.set_key_bytes_max(options.key_bytes_max);
         let replica = service.replica.clone();
+        let clients = service.redis_clients.clone();
+        replica.answer_peers(Arc::new(move |question| clients.answer(question).unwrap_or_default()));
         Ok(Arc::new(Self {
             peers: Peers::new(
                 replica,
@@ -83,6 +85,7 @@ impl RedisService {
             never = self.serve_crowds() => never,
             never = self.follow_peers() => never,
             never = self.follow_policy() => never,
+            never = self.follow_holds() => never,
             never = self.follow_master() => never,
         }
     }

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::channels::{Channels, Topic};
 use super::key_listeners::{KeyListeners, Ticket};
 use super::script_cache::ScriptCache;
+use crate::redis_clients::encode;
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// The most work with which the patterns are compared for one question.
@@ -234,10 +235,6 @@ impl Peers {
     fn directory(&self) -> MutexGuard<'_, Directory> {
         self.directory.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_allocvec(message).expect("these types have an encoding").into()
 }
 
 fn add_up(mut sums: Vec<usize>, answers: Vec<Vec<usize>>) -> Vec<usize> {

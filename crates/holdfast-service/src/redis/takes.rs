@@ -1,5 +1,8 @@
 //! Counts granted and refused takes, and recognises a Redlock client that uses the nodes as independent servers.
 
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::time::Duration;
+
 use bytes::Bytes;
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::keys::{Checkpoint, Draft, Found, Key, Value};
@@ -8,16 +11,18 @@ use holdfast_redis::Reply;
 use super::caller::RedisCaller;
 use super::state::{RedisService, is_warning_due};
 use super::step::Step;
+use crate::redis_clients::RefusedTake;
 
-/// Redlock sends a random value of at least this length to all its servers, within this time.
-const REDLOCK_VALUE_LEN_MIN: usize = 16;
+/// A value of this length is taken for a random token.
+const TOKEN_LEN_MIN: usize = 16;
+/// Redlock sends its token to all its servers within this time.
 const REDLOCK_WINDOW_MS: u64 = 1_000;
 
 /// The takes of one run of a batch or a transaction.
 #[derive(Default)]
 pub(super) struct TakeCounts {
     pub(super) granted: Vec<Key>,
-    refused: Vec<Key>,
+    refused: Vec<RefusedTake>,
     /// A key that was refused although it has just been taken with the same value, and the taker's connection.
     repeated: Option<(Key, u64)>,
 }
@@ -47,14 +52,17 @@ impl TakeCounts {
             (Found::Locked, _) => {}
             (Found::Value(value), Some((_, connection, age_ms))) => {
                 let is_repeated = matches!(&value, Value::String(held)
-                    if held.len() >= REDLOCK_VALUE_LEN_MIN && values.iter().any(|value| **value == **held));
+                    if held.len() >= TOKEN_LEN_MIN && values.iter().any(|value| **value == **held));
                 if is_repeated && age_ms < REDLOCK_WINDOW_MS && !matches!(reply, Reply::Integer(1..)) {
                     self.repeated = Some((key.clone(), connection));
                 }
             }
             (Found::Absent | Found::Value(_), _) => return,
         }
-        self.refused.push(key);
+        let held_for = draft.taker(&key).map(|(.., age_ms)| Duration::from_millis(age_ms));
+        let token = values.iter().find(|value| value.len() >= TOKEN_LEN_MIN);
+        let token = token.map(|token| BuildHasherDefault::<DefaultHasher>::new().hash_one(token));
+        self.refused.push(RefusedTake { key, token, held_for });
     }
 }
 
@@ -79,10 +87,19 @@ impl RedisService {
         let count = |key: &Key, code| {
             self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).answered(code);
         };
-        takes.granted.iter().for_each(|key| count(key, None));
-        for key in &takes.refused {
-            count(key, Some(ErrorCode::Held));
-            self.service.count_refusal(&key.display_name(), &caller.owner);
+        let RedisCaller { owner, connection, .. } = caller;
+        let clients = &self.service.redis_clients;
+        for take in &takes.refused {
+            let name = take.key.display_name();
+            count(&take.key, Some(ErrorCode::Held));
+            self.service.count_refusal(&name, owner);
+            clients.pollers.refused(&name, take, owner, *connection);
+            clients.sleepers.refused(&name, &take.key, owner, *connection);
+        }
+        for key in &takes.granted {
+            count(key, None);
+            clients.pollers.stop(key, *connection);
+            clients.sleepers.granted(key, *connection);
         }
         if let Some((key, connection)) = takes.repeated
             && !self.service.replica.is_local_connection(connection)

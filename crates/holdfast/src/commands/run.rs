@@ -3,6 +3,7 @@
 mod args;
 mod command;
 mod lease;
+mod no_leader;
 mod owner;
 mod signals;
 mod supervision;
@@ -120,7 +121,11 @@ fn run_on_this_thread(
         let mut stopped_by = None;
         let stop = async { stopped_by = Some(signals.next_fatal().await) };
         let reporter = Arc::new(WaitReporter { is_quiet: args.quiet, blocked_by: Mutex::default() });
-        let guard = match acquire(&client, target, args, wait, reporter.clone(), stop).await {
+        let acquired = tokio::select! {
+            acquired = acquire(&client, target, args, wait, reporter.clone(), stop) => acquired,
+            never = no_leader::report(&args.name, &args.client.connection), if !args.quiet => match never {},
+        };
+        let guard = match acquired {
             Ok(guard) => guard,
             Err(AcquireError::AlreadyDone(done)) => return Ok(Outcome::AlreadyDone(done)),
             Err(error) => return Err(not_acquired(args, error, stopped_by, &reporter)),

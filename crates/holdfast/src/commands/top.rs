@@ -5,6 +5,7 @@ mod metrics;
 mod model;
 mod sampler;
 mod screen;
+mod source;
 mod view;
 
 use std::io::IsTerminal;
@@ -14,7 +15,7 @@ use std::time::Duration;
 
 use clap::Args;
 use clap::builder::FalseyValueParser;
-use holdfast_client::{CallError, Client, Consistency, Page};
+use holdfast_client::{CallError, Consistency, Page};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{mpsc, watch};
 
@@ -22,7 +23,8 @@ use self::input::Action;
 use self::model::{Model, Order, Sample};
 use self::sampler::Sampler;
 use self::screen::Screen;
-use crate::api::{self, ClientArgs};
+use self::source::Source;
+use crate::api::{self, ClientArgs, FilterArgs, ReadArgs};
 use crate::output::exit::Failure;
 use crate::output::{self, duration};
 use crate::process::runtime;
@@ -45,6 +47,13 @@ pub(crate) struct TopArgs {
     /// Take two samples, print one frame as plain text, and exit; the default without a terminal
     #[arg(long, env = "HOLDFAST_ONCE", value_parser = FalseyValueParser::new())]
     once: bool,
+    /// Print the status of the cluster and the overview of its locks once, as JSON. It has no variable
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    filter: FilterArgs,
+    #[command(flatten)]
+    read: ReadArgs,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -60,12 +69,13 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
 /// Shows the cluster until it is ended; or once, where there is no terminal.
 pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
     args.client.timeout = args.client.timeout.min(CALL_TIMEOUT);
-    let client = api::client(&args.client)?;
+    let source = Source::new(args.client)?;
+    let client = source.client();
     let is_terminal = std::io::stdout().is_terminal() && std::io::stdin().is_terminal();
     runtime::for_client()?.block_on(async {
         // Without the right to read all locks, the view would look like that of an idle cluster.
-        let one_lock = Page { limit: Some(1), ..Page::default() };
-        let sampler = Sampler::new(client.clone());
+        let one_lock = Page { prefix: args.filter.prefix(), limit: Some(1), after: None };
+        let sampler = Sampler::new(source, args.filter, api::consistency(&args.read));
         let (first, list) =
             tokio::join!(sampler.take(Order::default()), client.list(&one_lock, Consistency::Stale));
         if let Err(CallError::Refused(refusal)) = list {
@@ -74,8 +84,15 @@ pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
         if let Err(why) = &first.cluster {
             return Err(Failure::unreachable(why));
         }
+        if args.json {
+            let overview = first.overview.map_err(Failure::unreachable)?;
+            output::line(
+                &serde_json::json!({"cluster": first.cluster.ok(), "overview": overview}).to_string(),
+            )?;
+            return Ok(ExitCode::SUCCESS);
+        }
         match is_terminal && !args.once {
-            true => live(client, sampler, first, args.interval).await,
+            true => live(sampler, first, args.interval).await,
             false => once(sampler, first, args.interval).await,
         }
     })
@@ -129,20 +146,15 @@ impl Signals {
     }
 }
 
-async fn live(
-    client: Client,
-    sampler: Sampler,
-    first: Sample,
-    interval: Duration,
-) -> Result<ExitCode, Failure> {
+async fn live(sampler: Sampler, first: Sample, interval: Duration) -> Result<ExitCode, Failure> {
     let of_terminal = |error: std::io::Error| Failure::other(format!("cannot use the terminal: {error}"));
     let mut signals = Signals::take().map_err(of_terminal)?;
     let (key_sender, mut keys) = mpsc::channel(16);
     let (event_sender, mut events) = mpsc::channel(EVENTS_MAX);
     let (sample_sender, mut samples) = mpsc::channel(1);
-    let mut following = pin!(sampler::follow(client, event_sender));
+    let mut following = pin!(sampler.follow(event_sender));
     let (order_sender, order) = watch::channel(Order::default());
-    let mut sampling = pin!(sample_forever(sampler, interval, order, sample_sender));
+    let mut sampling = pin!(sample_forever(&sampler, interval, order, sample_sender));
     let mut model = Model::default();
     model.take_sample(first);
     let mut screen = Screen::enter().map_err(of_terminal)?;
@@ -186,7 +198,7 @@ async fn live(
 
 /// Takes samples until the receiver is dropped, and one at once for a new order.
 async fn sample_forever(
-    sampler: Sampler,
+    sampler: &Sampler,
     interval: Duration,
     mut order: watch::Receiver<Order>,
     sender: mpsc::Sender<Sample>,

@@ -1,12 +1,12 @@
 //! The words for contended locks, which `list` and `top` share.
 
-use holdfast_api::latest::{LockSummary, Overview};
+use holdfast_api::latest::{HostSummary, LockSummary, Overview};
 
 use super::duration::text;
 use super::print::with_caller;
 
 /// The headings of [`cells`], behind that of the name.
-pub(crate) const HEADINGS: [&str; 5] = ["WAITING", "REFUSED", "WAITED", "HELD FOR", "HELD BY"];
+pub(crate) const HEADINGS: [&str; 5] = ["WAITING", "REFUSED", "NO PROGRESS", "HELD FOR", "HELD BY"];
 
 /// The name of a lock, and one cell for each of [`HEADINGS`].
 pub(crate) fn cells(lock: &LockSummary) -> [String; 6] {
@@ -16,19 +16,29 @@ pub(crate) fn cells(lock: &LockSummary) -> [String; 6] {
         lock.name.clone(),
         lock.waiting.to_string(),
         refused.to_string(),
-        text(lock.waited_ms),
+        if lock.no_progress_ms < 1_000 { "-".into() } else { text(lock.no_progress_ms) },
         held_for,
         holder(lock),
     ]
 }
 
 pub(crate) fn holder(lock: &LockSummary) -> String {
+    if lock.blocked_by_key {
+        return "a Redis key".into();
+    }
     let Some(hold) = &lock.hold else {
         return lock.delay_ms.map_or_else(|| "-".into(), |ms| format!("nobody for {}", text(ms)));
     };
     let owner = with_caller(&hold.owner, hold.caller.as_deref());
     let others = if lock.holders > 1 { format!(" and {} more", lock.holders - 1) } else { String::new() };
-    format!("{owner}{others}{}", if lock.silent { ", silent" } else { "" })
+    format!("{owner}{others}{}", if lock.silent { ", overdue" } else { "" })
+}
+
+/// One line for all overdue and lost holds of a host.
+pub(crate) fn host(host: &HostSummary) -> String {
+    let overdue = host.expires_in_ms.map(|ms| format!("{} overdue, free within {}", host.overdue, text(ms)));
+    let lost = host.lost_ms_ago.map(|ms| format!("{} lost, the last {} ago", host.lost, text(ms)));
+    format!("host {}: {}", host.host, overdue.into_iter().chain(lost).collect::<Vec<_>>().join("; "))
 }
 
 /// The sentence below the first `shown` contended locks. What they leave out comes first, because a screen cuts the line.

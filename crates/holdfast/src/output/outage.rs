@@ -38,6 +38,11 @@ pub(crate) fn with_effect(unanswered: &Unanswered, effect: &str, alternative: Op
     format!("{cause}. {effect}. {advice}{alternative} ({})", details.join("; "))
 }
 
+/// Whether no program listens at the endpoints. Any other failure may be that of the network.
+pub(crate) fn is_refused(unanswered: &Unanswered) -> bool {
+    unanswered.said.iter().all(|(_, failure)| shortened(failure).starts_with("Connection refused"))
+}
+
 fn is_no_leader(failure: &str) -> bool {
     failure.ends_with("(no_leader)")
 }

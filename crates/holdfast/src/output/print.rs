@@ -2,8 +2,8 @@
 
 use holdfast_api::latest::{
     Cluster, Election, Grant, GrantMany, GrantedLock, HandedOver, HeldBy, Holder, Leader, Leadership,
-    LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, RedisStore, Released, ReleasedLock,
-    ReleasedMany, Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter, Why,
+    LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, RedisStore, RedisWaiter, Released,
+    ReleasedLock, ReleasedMany, Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter, Why,
 };
 use serde_json::{Map, Value};
 
@@ -140,6 +140,7 @@ pub(crate) fn lock(lock: &Lock) -> String {
     let state = match lock.state {
         LockState::Held => "held",
         LockState::Free if lock.delay_ms.is_some() => "delayed",
+        LockState::Free if lock.plain_key.is_some() => "blocked",
         LockState::Free => "free",
     };
     let stale = if lock.stale { " (stale)" } else { "" };
@@ -152,20 +153,28 @@ pub(crate) fn lock(lock: &Lock) -> String {
         rows.push(vec!["delay".into(), format!("granted to nobody for {}", text(delay_ms))]);
     }
     rows.extend(lock.holders.iter().map(|holder| vec!["holder".into(), holder_line(holder)]));
-    if lock.queue_length > 0 {
-        rows.push(vec!["waiting".into(), lock.queue_length.to_string()]);
+    if let Some(key) = lock.plain_key {
+        let left = key.expires_in_ms.map_or_else(|| NO_TTL.into(), |ms| format!("{} left", text(ms)));
+        rows.push(row(["key", &format!("a Redis key has this name, {left}")]));
+    }
+    let waiting = lock.queue_length + lock.redis_waiting;
+    if waiting > 0 {
+        rows.push(vec!["waiting".into(), waiting.to_string()]);
     }
     rows.extend(waiter_rows(&lock.queue));
+    rows.extend(lock.redis_waiters.iter().map(redis_waiter_row));
     table(&rows)
 }
 
 /// If somebody waits, the sentence is followed by who holds and waits, and since when.
 pub(crate) fn why(why: &Why) -> String {
-    if why.ahead.is_empty() {
-        return why.why.clone();
+    let sentence = format!("{}{}", why.why, if why.stale { " (stale)" } else { "" });
+    if why.ahead.is_empty() && why.redis_waiters.is_empty() {
+        return sentence;
     }
     let holders = why.holders.iter().map(|holder| vec!["holder".into(), holder_line(holder)]);
-    format!("{}\n{}", why.why, table(&holders.chain(waiter_rows(&why.ahead)).collect::<Vec<_>>()))
+    let waiters = waiter_rows(&why.ahead).chain(why.redis_waiters.iter().map(redis_waiter_row));
+    format!("{sentence}\n{}", table(&holders.chain(waiters).collect::<Vec<_>>()))
 }
 
 /// The slots of a hold as the end of a sentence, or an empty text.
@@ -239,6 +248,10 @@ fn waiter_rows(queue: &[Waiter]) -> impl Iterator<Item = Vec<String>> {
     (1..).zip(queue).map(|(place, waiter)| vec![format!("  {place}"), waiter_line(waiter)])
 }
 
+fn redis_waiter_row(RedisWaiter { owner, method, waiting_ms }: &RedisWaiter) -> Vec<String> {
+    row(["  -", &format!("{owner}, {method} for {}", text(*waiting_ms))])
+}
+
 fn waiter_line(waiter: &Waiter) -> String {
     format!(
         "{}, waiting for {}",
@@ -255,10 +268,13 @@ pub(crate) fn list(list: &LockList) -> String {
 }
 
 fn list_row(lock: &Lock) -> Vec<String> {
-    let waiting = lock.queue_length.to_string();
+    let waiting = (lock.queue_length + lock.redis_waiting).to_string();
     match lock.holders.as_slice() {
         [] => match lock.delay_ms {
             Some(delay_ms) => row([&lock.name, "delayed", "-", "-", &text(delay_ms), &waiting]),
+            None if lock.plain_key.is_some() => {
+                row([&lock.name, "blocked", "a Redis key", "-", "-", &waiting])
+            }
             None => row([&lock.name, "free", "-", "-", "-", &waiting]),
         },
         [holder, ..] => {

@@ -107,6 +107,28 @@ async fn dev_prints_a_redis_port_for_each_node_where_flush_works() {
 }
 
 #[tokio::test]
+async fn dev_listens_on_all_addresses_only_on_request_and_says_that_it_is_open() {
+    for (listen, is_open) in [("--listen=0.0.0.0:0", true), ("--base-port=0", false)] {
+        let mut dev = holdfast("").args(["dev", listen]).env("HOLDFAST_LISTEN", "0.0.0.0:0").spawn().unwrap();
+        let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
+        while lines.next_line().await.unwrap().expect("it gets ready") != "ready" {}
+        let address = lines.next_line().await.unwrap().unwrap().replace("redis://127.0.0.1", "127.0.0.2");
+        let mut replies = String::new();
+        if let Ok(mut stream) = TcpStream::connect(address).await {
+            stream.write_all(b"FLUSHALL\r\nQUIT\r\n").await.unwrap();
+            stream.read_to_string(&mut replies).await.unwrap();
+        }
+        signal(dev.id().unwrap(), libc::SIGTERM);
+        let said = stderr(&dev.wait_with_output().await.unwrap());
+        assert_eq!(
+            (replies == "+OK\r\n+OK\r\n", said.contains("open to everybody")),
+            (is_open, is_open),
+            "{said}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn dev_suggests_free_ports_when_its_port_is_in_use() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = taken.local_addr().unwrap().port().to_string();

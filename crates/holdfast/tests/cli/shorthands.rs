@@ -62,7 +62,7 @@ async fn unlock_points_to_release() {
 }
 
 #[tokio::test]
-async fn dev_names_the_web_page_and_a_first_command_that_works() {
+async fn dev_names_the_console_and_a_first_command_that_works() {
     let mut dev = holdfast("").args(["dev", "--nodes", "1", "--base-port", "0"]).spawn().unwrap();
     let mut lines = BufReader::new(dev.stderr.take().unwrap()).lines();
     let mut behind = async |start: &str| loop {
@@ -70,7 +70,7 @@ async fn dev_names_the_web_page_and_a_first_command_that_works() {
             break rest.to_owned();
         }
     };
-    let page = behind("The web page is at ").await;
+    let page = behind("The console is at ").await;
     let page = holdfast_client::text_of(&page, std::time::Duration::from_secs(20)).await.unwrap();
     assert!(page.contains("<title>Holdfast"), "{page}");
     let first = behind("Try: holdfast ").await.replace("sleep 30", "true");

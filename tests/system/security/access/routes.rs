@@ -63,6 +63,7 @@ const ROUTES: &[(&str, &str, Class)] = &[
     ("GET /debug/digest", "", Known),
     ("GET /metrics", "", Metrics),
     ("GET /v1/locks?prefix=a/", "", Read),
+    ("GET /v1/redis/overview", "", ReadAny),
     ("GET /v1/events?prefix=a/", "", Read),
     ("GET /v1/events?name=a/1", "", Read),
     ("GET /v1/locks/{name}", "", Read),

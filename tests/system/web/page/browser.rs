@@ -106,12 +106,17 @@ impl Browser {
 
     /// Follows a link to a lock, and waits until its details show these texts.
     pub(super) async fn shows_lock(&self, name: &str, texts: &[&str]) {
-        let follow = format!("location.hash = '#lock={}'", encode_segment(name));
+        self.go(&format!("lock={}", encode_segment(name))).await;
+        self.shows("#detail", texts).await;
+    }
+
+    /// Follows a link to another address of the console.
+    pub(super) async fn go(&self, fragment: &str) {
+        let follow = format!("location.hash = '#{fragment}'");
         self.value(&format!(
             "new Promise(done => {{ addEventListener('hashchange', () => done()); {follow} }})"
         ))
         .await;
-        self.shows("#detail", texts).await;
     }
 
     /// Activates a button or a link by keyboard. Unlike a click, this cannot miss a row that moves.
@@ -121,6 +126,7 @@ impl Browser {
     }
 
     pub(super) async fn focus(&self, selector: &str) {
+        eventually(PATIENCE, selector, async || (self.count(selector).await > 0).then_some(())).await;
         self.value(&format!("document.querySelector({}).focus()", json!(selector))).await;
     }
 

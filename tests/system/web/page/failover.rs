@@ -18,7 +18,7 @@ async fn members_know_each_other(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn the_page_fails_over_and_marks_stale_data() {
+async fn the_console_fails_over_and_marks_stale_data() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = three_nodes().start().await;
     members_know_each_other(&cluster).await;
@@ -28,6 +28,7 @@ async fn the_page_fails_over_and_marks_stale_data() {
     page.visit(cluster.client(first).url()).await;
     page.shows("header", &["3 of 3 answer", "live"]).await;
 
+    page.go("page=events").await;
     cluster.node(first).kill();
     cluster.retrying_client(0).acquire(&attempt("after", "b")).await.ok();
     let others = cluster.others(first);
@@ -48,9 +49,10 @@ async fn the_page_fails_over_and_marks_stale_data() {
     page.shows("header", &["no node answers", " old"]).await;
     cluster.node(others[0]).kill();
     cluster.node(others[1]).resume();
-    page.shows("header", &["down", "no leader", "old"]).await;
-    page.shows("#problems", &["There is no leader", "What to do: start node", "needs 2 voters"]).await;
-    assert_eq!(page.count("#attention .good").await, 0);
+    page.shows("header", &["no leader at node", "old"]).await;
+    page.shows("#problems", &["knows no leader", "What to do: start node", "needs 2 voters"]).await;
+    page.go("page=overview").await;
+    page.shows("#attention .quiet", &["In the last state"]).await;
     page.shows_lock("before", &["held by a"]).await;
 
     cluster.start_all();

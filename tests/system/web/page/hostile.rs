@@ -38,14 +38,16 @@ async fn hostile_names_cause_no_xss_and_can_be_force_released() {
     let page = Browser::open(client.url()).await;
     page.become_a_phone().await;
     page.value("performance.setResourceTimingBufferSize(100000)").await;
+    page.go("page=locks&filter=waiting").await;
     let long = "W".repeat(512);
     for text in [long.as_str()].into_iter().chain(TEXTS) {
         let (owner, shown) = (&text[..text.len().min(256)], marked(text));
         let metadata = json!({owner: text});
         hold(&client, &attempt(text, owner).metadata(metadata.clone())).await;
         let next = queue(&client, attempt(text, "next")).await;
-        page.shows("#attention", &[&shown, &marked(owner)]).await;
-        page.activate("#attention a").await;
+        page.shows("#list", &[&shown, &marked(owner)]).await;
+        assert!(!page.overflows().await, "{text}");
+        page.activate("#list a").await;
         page.shows("#detail:focus", &[&shown, "Holder", &marked(owner), &marked(&metadata.to_string())])
             .await;
         page.activate(END_HOLD).await;
@@ -67,7 +69,8 @@ async fn hostile_names_cause_no_xss_and_can_be_force_released() {
             page.press(ENTER).await;
         }
         page.shows("#detail", &["held by next", "History", &format!("“{shown}”")]).await;
-        page.shows("#attention", &["Nobody waits"]).await;
+        page.command("/back", json!({})).await;
+        page.shows("#list", &["No such locks"]).await;
         next.await.unwrap().unwrap().ok();
     }
     assert_eq!(page.value("typeof window.ran").await, "undefined");

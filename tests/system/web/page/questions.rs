@@ -7,7 +7,7 @@ use super::browser::{Browser, ENTER, ESCAPE, TAB};
 use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, post, queue};
 
 #[tokio::test]
-async fn the_page_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
+async fn the_console_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
@@ -20,11 +20,9 @@ async fn the_page_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
 
     // Is the cluster well? What is stuck? Why does it not go on?
     page.shows("header", &["ok", "node 1 leads", "1 of 1 answer", "live"]).await;
-    page.shows(
-        "#attention",
-        &["nightly", "by worker-1", "2 waiting", "feeds/7", "lost", "worker-9", "free now"],
-    )
-    .await;
+    page.shows("#attention", &["nightly", "worker-1", " s", "2"]).await;
+    page.shows("#losses", &["worker-9", "feeds/7"]).await;
+    page.activate("#attention a").await;
     page.shows(".why", &[&format!("held by worker-1 ({fence}); 2 waiting, and worker-2 is next.")]).await;
     // Who holds it, and since when? Who waits? Does the holder live? What has changed?
     page.shows(
@@ -36,7 +34,9 @@ async fn the_page_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
     client.renew(&holder).await.unwrap().ok();
     hold(&client, &attempt("other", "worker-7")).await;
     page.shows("#detail", &["renewed", "ago: it lives"]).await;
+    page.activate("nav [href='#page=events']").await;
     page.shows("#events", &["acquired other", "queued nightly · worker-5", "acquired nightly"]).await;
+    page.activate("nav a").await;
     page.shows("#activity", &["3 grants", "0 refusals", "1 loss"]).await;
     assert_controls_have_names(&page).await;
 
@@ -113,7 +113,7 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     let page = Browser::open(client.url()).await;
-    page.shows("#attention", &["Nobody waits"]).await;
+    page.shows("#attention", &["No lock is stuck"]).await;
 
     post(
         &client,
@@ -169,10 +169,10 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.shows_lock("part", &["in session"]).await;
     page.activate("#detail a").await;
     page.shows("#detail", &["Session", "keeper keeps these locks with one renewal", "part"]).await;
-    page.activate("#list-choice [value=sessions]").await;
-    page.shows("#list", &["of keeper", "holds 1 lock"]).await;
+    page.go("page=sessions").await;
+    page.shows("#sessions", &["keeper", "opened or renewed", "1"]).await;
 
     hold(&client, &attempt("crashed", "a").ttl_ms(30_000)).await;
-    page.shows_lock("crashed", &["silent for", "of 30 s: free in", "by itself"]).await;
+    page.shows_lock("crashed", &["overdue, not renewed for", "of 30 s: it ends in", "by itself"]).await;
     page.assert_no_errors().await;
 }

@@ -1,4 +1,4 @@
-//! The page on a cluster with TLS and an access policy.
+//! The console on a cluster with TLS and an access policy.
 
 use bytes::Bytes;
 use holdfast_tests::{PATIENCE, Setup};
@@ -23,7 +23,7 @@ async fn sign_in_with(page: &Browser, secret: &str) {
 }
 
 #[tokio::test]
-async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
+async fn the_console_shows_locks_and_buttons_by_the_callers_rights() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let secured = Secured::start(three_nodes(), &[]).await;
     let billing = section("billing", "hold = ['*']");
@@ -39,9 +39,14 @@ async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
     sign_in(&page, "piet").await;
     page.shows("header", &["certificates end in 89 d", "live", "as piet (view only)"]).await;
     page.shows_lock("single", &["caller billing", "at once with jobs/1, 1 other lock"]).await;
+    assert!(!page.text("body").await.contains("secret"));
+    page.go("page=locks").await;
     page.shows("#list", &["jobs/1", "single"]).await;
     page.shows("#hints", &["only what you may read"]).await;
-    assert_eq!(page.count("#attention .good").await, 0);
+    assert!(!page.text("body").await.contains("secret"));
+    page.go("page=overview").await;
+    page.shows("#attention .quiet", &["Of these 2 locks"]).await;
+    page.go("page=events").await;
     page.shows("#events", &["acquired single"]).await;
     assert!(!page.text("body").await.contains("secret"));
     page.shows_lock("jobs/1", &["caller billing"]).await;
@@ -55,6 +60,7 @@ async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
     // New rights and new certificates arrive without a reload.
     secured.apply(&(billing.clone() + &section("piet", &format!("{reads}\noperate = ['jobs/*']")))).await;
     page.shows("header", &["as piet (operate jobs/*)"]).await;
+    page.go("page=events").await;
     page.shows("#events", &["revision 2 of the access policy"]).await;
     let host = secured.cluster.node(1).addresses().client.ip().to_string();
     let ca = Authority::open(&secured.certs("ca")).unwrap();
@@ -64,6 +70,7 @@ async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
     // The key goes along to the next node.
     secured.cluster.node(1).kill();
     page.shows("header", &["leads", "2 of 3 answer", "live"]).await;
+    page.shows_lock("jobs/1", &["End this hold"]).await;
     page.activate(END_HOLD).await;
     page.write("stuck").await;
     page.press(ENTER).await;
@@ -77,7 +84,7 @@ async fn the_page_shows_locks_and_buttons_by_the_callers_rights() {
 }
 
 #[tokio::test]
-async fn the_page_takes_an_identity_token_and_says_when_it_has_expired() {
+async fn the_console_takes_an_identity_token_and_says_when_it_has_expired() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let issuer = Issuer::start().await;
     let secured = Secured::with_text(&issuer.section("oncall", "read = ['*']")).await;

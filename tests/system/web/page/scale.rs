@@ -8,7 +8,7 @@ use super::browser::Browser;
 use super::{attempt, hold, hold_many, queue};
 
 #[tokio::test]
-async fn the_page_stays_small_and_right_with_100_000_locks() {
+async fn the_console_stays_small_and_right_with_100_000_locks() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
@@ -23,14 +23,16 @@ async fn the_page_stays_small_and_right_with_100_000_locks() {
     hold_many(&client, "bulk", 100_000).await;
     hold(&client, &attempt("stuck", "a")).await;
     queue(&client, attempt("stuck", "b")).await;
-    page.shows("#attention", &["stuck", "1 waiting", "Lost holds", "lost/0"]).await;
-    page.shows("#list-pages", &["50 of 100,006"]).await;
-    page.shows("#activity", &["100,006 grants", "5 losses"]).await;
+    page.shows("#attention tbody", &["stuck"]).await;
+    page.shows("#losses", &["lost/0 and others", "5"]).await;
+    page.activate("#ranges [value='1h']").await;
+    page.shows("#activity", &["1 min a bar", "100,006 grants", "5 losses"]).await;
+    page.go("page=events").await;
+    page.shows("#events", &["queued stuck"]).await;
     assert_eq!(page.count("#events li").await, 200);
     assert!(page.count("*").await < 4_000);
-    let reads = page
-        .value("performance.getEntries().filter(it => it.name.includes('order=contention')).length")
-        .await;
+    let reads =
+        page.value("performance.getEntries().filter(it => it.name.includes('/v1/overview')).length").await;
     assert!(
         reads.as_u64().unwrap() <= begun.elapsed().as_secs() + 5,
         "{reads} reads in {:?}",
@@ -39,17 +41,19 @@ async fn the_page_stays_small_and_right_with_100_000_locks() {
 
     page.activate("[data-action=pause]").await;
     hold(&client, &attempt("unseen", "a")).await;
+    page.go("page=locks").await;
     page.shows("#list-pages", &["50 of 100,007"]).await;
+    page.go("page=events").await;
     assert!(!page.text("#events").await.contains("unseen"));
     page.activate("[data-action=pause]").await;
     page.shows("#events", &["acquired unseen"]).await;
 
+    page.go("page=overview&range=1h").await;
     page.press("/").await;
     page.write("bulk/777").await;
-    page.shows("#list-pages", &["50 of 100 "]).await;
     page.shows("#activity", &["complete for the last", "only"]).await;
-    page.activate("th [value=name]").await;
-    page.shows("#list-pages", &["Next page"]).await;
+    page.activate("nav [href^='#page=locks']").await;
+    page.shows("#list-pages", &["50 of 100 ", "Next page"]).await;
     page.activate("[data-action=nextPage]").await;
     page.shows("#list", &["bulk/77750", "bulk/77799"]).await;
     page.assert_no_errors().await;

@@ -1,4 +1,4 @@
-//! Trouble that a sample of the locks would miss. The page, `top` and `list` all find it.
+//! Trouble that a sample of the locks would miss. The console, `top` and `list` all find it.
 
 use holdfast_tests::{Client, Cluster, Setup};
 use serde_json::json;
@@ -9,7 +9,7 @@ use crate::observability::overview::typed;
 
 /// Asserts that the lock leads the ranking everywhere, and that nothing says that all is well.
 async fn assert_found(page: &Browser, client: &Client, lock: &str, words: &[&str]) {
-    page.shows("#attention li", &[&[lock], words].concat()).await;
+    page.shows("#attention tbody tr", &[&[lock], words].concat()).await;
     assert_eq!(page.count("#attention .good").await, 0);
     for (line, heading) in [("top --once --interval 100ms", "MOST CONTENDED"), ("list --contended", "NAME")] {
         let text = typed(client.url(), line).await.ok();
@@ -19,19 +19,19 @@ async fn assert_found(page: &Browser, client: &Client, lock: &str, words: &[&str
 }
 
 #[tokio::test]
-async fn each_kind_of_contention_comes_first_however_many_locks_are_calm() {
+async fn the_lock_that_is_longest_without_progress_comes_first_however_many_locks_are_calm() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let page = Browser::open("about:blank").await;
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     page.visit(client.url()).await;
-    page.shows("#attention .good", &["Nobody waits"]).await;
+    page.shows("#attention .good", &["No lock is stuck"]).await;
 
-    // The rivals of a hung holder do not wait. A refusal is no event, so the page has to ask.
+    // A lost race needs no attention. A refusal is no event, so the page has to ask.
     hold(&client, &attempt("backup", "db-1:7")).await;
-    page.shows("#list", &["backup"]).await;
+    page.shows("#totals", &["Held\n1"]).await;
     assert_eq!(typed(client.url(), "lock backup --no-wait --owner db-2:9 -- true").await.status, 75);
-    assert_found(&page, &client, "backup", &["by db-1:7", "1 refusal during this hold", "db-2:9"]).await;
+    page.shows("#board", &["Refused\n1", "No lock is stuck"]).await;
     assert!(typed(client.url(), "list --waiting").await.ok().contains("list --contended"));
 
     // The contended lock sorts behind thousands of others.
@@ -40,10 +40,10 @@ async fn each_kind_of_contention_comes_first_however_many_locks_are_calm() {
     for n in 0..3 {
         queue(&client, attempt("payroll-export", &format!("waiter-{n}"))).await;
     }
-    assert_found(&page, &client, "payroll-export", &["3 waiting"]).await;
+    assert_found(&page, &client, "payroll-export", &["\t3\t"]).await;
     assert!(typed(client.url(), "list --waiting").await.ok().contains("payroll-export"));
 
-    // The standbys of healthy elections have waited longer.
+    // The standbys of healthy elections are not stuck, and a longer queue that is younger comes second.
     for name in (0..55).map(|n| format!("election-{n}")) {
         post(&client, &format!("/v1/elections/{name}/campaign"), json!({"owner": "a", "ttl_ms": LONG_MS}))
             .await;
@@ -53,15 +53,15 @@ async fn each_kind_of_contention_comes_first_however_many_locks_are_calm() {
     for n in 0..10 {
         queue(&client, attempt("nightly-invoices", &format!("waiter-{n}"))).await;
     }
-    assert_found(&page, &client, "nightly-invoices", &["10 waiting"]).await;
+    page.shows("#attention", &["payroll-export", "nightly-invoices", "\t10\t"]).await;
     page.shows("#totals", &["Held", "2,108", "Waiting", "68", "55 in elections", "Refused", "1"]).await;
-    assert_eq!(page.count("#attention li").await, 3);
+    assert_eq!(page.count("#attention tbody tr").await, 2);
 
     // A search is for a part of a name or of an owner, and its result says nothing about the other locks.
     for (text, shown) in [
-        ("invoices", ["nightly-invoices", "10 waiting"]),
-        ("DB-1", ["backup", "1 refusal"]),
-        ("bulk", ["Of these 2,050 locks", "none has a waiter"]),
+        ("invoices", ["nightly-invoices", "billing-3"]),
+        ("BILLING-3", ["nightly-invoices", "billing-3"]),
+        ("bulk", ["Of these 2,050 locks", "none is stuck"]),
         ("nothing", ["No lock matches", "not shown"]),
     ] {
         page.focus("#find").await;
@@ -72,18 +72,34 @@ async fn each_kind_of_contention_comes_first_however_many_locks_are_calm() {
         page.activate("[data-action=showAll]").await;
     }
 
+    assert_a_chart_shows_its_values_under_the_pointer(&page).await;
+
+    page.go("page=locks").await;
     page.shows("#tree", &["All locks", "2,108 held", "bulk/", "2,050 held"]).await;
+    let places = "[...document.querySelectorAll('#list th')].map(heading => heading.offsetLeft)";
+    let before = page.value(places).await;
     page.activate("th [value=refused]").await;
     page.shows("#list tbody tr", &["backup"]).await;
     page.activate("th [value=name]").await;
     page.press(ENTER).await;
     page.shows("#list tbody tr", &["payroll-export"]).await;
+    assert_eq!(page.value(places).await, before);
     page.activate("#tree [value='bulk/']").await;
     page.shows("#list tbody tr", &["bulk/02049"]).await;
+    page.command("/refresh", json!({})).await;
+    page.shows("#list tbody tr", &["bulk/02049"]).await;
+    page.go("page=cluster").await;
     page.shows("#members", &["Node 1", "free of", " ms", "no TLS", "none", "no schedule"]).await;
-    let tops = "[...document.querySelectorAll('figure')].map(chart => chart.offsetTop)";
-    assert_eq!(page.value(&format!("new Set({tops}).size")).await, 1, "the charts stand side by side");
     page.assert_no_errors().await;
+}
+
+async fn assert_a_chart_shows_its_values_under_the_pointer(page: &Browser) {
+    page.shows("#charts", &["2,108 grants"]).await;
+    let chart = page.value("document.querySelector('.u-over')").await;
+    let moves = json!([{"type": "pointerMove", "origin": chart, "x": -80, "y": 0}]);
+    page.command("/actions", json!({"actions": [{"type": "pointer", "id": "mouse", "actions": moves}]}))
+        .await;
+    page.shows(".u-legend", &[" min", "ago", "grants", "0"]).await;
 }
 
 #[tokio::test]
@@ -100,14 +116,23 @@ async fn redis_takes_and_their_refusals_show_like_those_over_http() {
     assert_eq!(client.acquire(&attempt("job", "web-2:9")).await.unwrap().code(), "held");
 
     page.visit(client.url()).await;
-    assert_found(&page, &client, "job", &["by web-1:7", "3 refusals during this hold", "web-2:9"]).await;
+
     page.shows("#totals", &["Held\n2", "Refused\n4"]).await;
     page.shows("#activity", &["2 grants", "4 refusals"]).await;
+    page.shows_lock("job", &["by web-1:7", "3 refusals during this hold", "web-2:9"]).await;
+    page.go("page=locks&filter=never_expires").await;
+    page.shows("#list", &["eternal"]).await;
+    assert_eq!(page.count("#list tbody tr").await, 1);
+    let others = ["CLIENT SETNAME redis@2001:db8::5", "SETNX six t", "INCR counter"];
+    assert_eq!(cluster.node(1).redis().await.pipeline(&others).await, "[OK, 1, 1]");
+    page.shows_lock("counter", &["A Redis key of this name blocks the lock (no TTL)"]).await;
+    page.shows_lock("six", &["All holds of redis@2001:db8::5\n"]).await;
     page.shows_lock("eternal (db 1)", &["1 refusal during this hold", "web-1:7", "never expires"]).await;
 
     page.activate("#detail a[href='#owner=web-1']").await;
     page.shows("#detail", &["web-1 has 2 holds"]).await;
     page.activate("[data-action=endOwner]").await;
+    page.shows("dialog", &["1 Redis connection", "1 open connection"]).await;
     page.write("dead").await;
     page.press(ENTER).await;
     page.shows("#detail", &["You ended 2 holds"]).await;
@@ -128,10 +153,9 @@ async fn an_operator_ends_what_a_dead_host_holds_and_a_session_on_a_phone() {
         (queue(&client, attempt("a", "web-2:5")).await, queue(&client, attempt("c", "web-1:12")).await);
     page.become_a_phone().await;
     page.visit(client.url()).await;
-    page.shows("#detail", &["All holds of web-1:10, or of the host web-1"]).await;
-    page.activate("nav [value=members-title]").await;
-    page.shows("h2:focus", &["Members"]).await;
-    assert_eq!(page.value("document.activeElement.getBoundingClientRect().bottom < innerHeight").await, true);
+    page.shows("#charts", &["3 grants"]).await;
+    assert!(!page.overflows().await);
+    page.shows_lock("a", &["All holds of web-1:10, or of the host web-1"]).await;
     page.activate("#detail a[href='#owner=web-1']").await;
     page.shows("#detail", &["web-1 has 2 holds and 1 wait", "web-1:10", "web-1:11", "Waits for", "web-1:12"])
         .await;

@@ -1,76 +1,94 @@
-// The top of the board: the search, the totals, and the locks that need attention.
+// The overview: the totals, the locks and hosts that need attention, and the holds that have expired.
 
-import { foreign, h, joined, quiet, t, tag } from '../dom.js';
-import { lockLink, ownerLink } from '../links.js';
-import { countedMs, HOUR_MS, isLive, isNarrowed, LONG_WAIT_MS, state } from '../state.js';
-import { count, number, period, span } from '../text.js';
-import { summaryKinds, summaryWords } from '../words.js';
-import { button, limited } from './controls.js';
+import { foreign, h, joined, quiet, t } from '../dom.js';
+import { address, lockLink, ownerLink } from '../links.js';
+import { countedMs, HOUR_MS, isLive, isNarrowed, state } from '../state.js';
+import { count, number, span } from '../text.js';
+import { button, countColumn, shortened, table, tile } from './controls.js';
+import { lockColumns } from './table.js';
 
 export function hintsView() {
-  const { find, prefix, overview, rights } = state;
-  const narrowing = joined([prefix && t`start with ${h('b', foreign(prefix))}`, find && t`match ${h('b', foreign(find))}`], ' and ');
+  const { find, prefix, rights } = state;
+  const narrowing = joined(
+    [prefix && t`start with ${h('b', foreign(prefix))}`, find && t`match ${h('b', foreign(find))}`],
+    ' and ',
+  );
   return [
-    overview?.restricted && quiet(t`This page covers only what you may read: ${joined(rights.read.map(foreign), ', ')}.`),
-    isNarrowed() && h('p', t`Everything below is about the locks that ${narrowing}. `, button('Show all locks', 'showAll')),
+    !rights.read.includes('*') &&
+      quiet(t`The console covers only what you may read: ${joined(rights.read.map(foreign), ', ')}.`),
+    isNarrowed() &&
+      h('p', t`Everything below is about the locks that ${narrowing}. `, button('Show all locks', 'showAll')),
     find && quiet(t`Press Enter to open the lock ${lockLink(find)}, or see what the owner ${ownerLink(find)} holds.`),
   ];
 }
 
 export function totalsView(overview) {
-  const { totals, sessions } = overview;
-  const tile = (label, amount, note, action, value, tone = '') => button(
-    [h('span.label', label), h(`b.amount.${tone}`, number(amount)), h('span.quiet', note)], action, value, { class: 'tile' });
-  const recently = countedMs(overview) < HOUR_MS ? `complete for ${span(countedMs(overview), 1)} only` : 'in the last hour';
-  const standby = totals.standby > 0 ? `${number(totals.standby)} in elections` : 'now';
+  const { totals } = overview;
+  const total = (label, amount, note, choices, tone) =>
+    tile({
+      label,
+      amount: number(amount),
+      note,
+      tone: amount > 0 ? tone : '',
+      href: address({ ...state, page: 'locks', ...choices }),
+    });
+  const recently =
+    countedMs(overview) < HOUR_MS ? `complete for ${span(countedMs(overview), 1)} only` : 'in the last hour';
+  const held = totals.never_expiring > 0 ? `${number(totals.never_expiring)} without a TTL` : 'locks';
+  const standby = totals.standby > 0 ? `${number(totals.standby)} in elections` : 'clients';
   return [
-    tile('Held', totals.held, 'locks', 'rank', 'held'),
-    tile('Waiting', totals.waiting, standby, 'rank', 'waiting', totals.waiting > totals.standby ? 'warn' : ''),
-    tile('Refused', totals.refused, recently, 'rank', 'refused', totals.refused > 0 ? 'warn' : ''),
-    tile('Lost', totals.lost, recently, 'rank', 'lost', totals.lost > 0 ? 'bad' : ''),
-    tile('Sessions', sessions, 'open', 'rank', 'sessions'),
+    total('Held', totals.held, held, { order: 'held' }),
+    total('Waiting', totals.waiting, standby, { filter: 'waiting', order: 'waiting' }),
+    total('Stuck', totals.stuck ?? 0, 'without progress', { filter: 'stuck', order: 'contention' }, 'bad'),
+    total('Overdue', totals.overdue ?? 0, 'not renewed', { filter: 'overdue' }, 'bad'),
+    total('Refused', totals.refused, recently, { order: 'refused' }),
+    total('Lost', totals.lost, recently, { order: 'lost' }, 'warn'),
   ];
 }
 
-function namedRow(name, kinds, verdict, words) {
-  return h('li', { 'data-key': name, 'aria-current': state.selected?.lock === name ? 'true' : null },
-    h('div.title', h('span.name', lockLink(name), kinds), verdict),
-    quiet(words));
-}
-
-function verdictOf(lock, age) {
-  const waitMs = lock.longest_wait_ms + age;
-  if (lock.silent) return tag('bad', 'holder silent');
-  if (lock.waiting > 0) return tag(waitMs < LONG_WAIT_MS ? 'quiet' : 'warn', `waiting ${span(waitMs, 1)}`);
-  return tag(lock.refused_during_hold > 0 ? 'warn' : 'quiet', `refused ${span(lock.last_refused_ms_ago + age, 1)} ago`);
-}
-
-function lossRow(loss, age) {
-  return namedRow(loss.name, [], tag('bad', `lost ${span(loss.age_ms + age, 1)} ago`), joined([
-    t`the ${loss.cause === 'expired' ? 'lease' : 'session'} of ${foreign(loss.owner)} expired`,
-    loss.count > 1 && count(loss.count, 'loss', 'losses'),
-    loss.state === 'free' ? 'free now' : 'held now',
-  ]));
-}
-
-/** The line in place of an empty list. It is green only if the page has seen everything, and nothing has happened. */
-function calmLine({ totals, complete, restricted, covers_ms: coversMs }) {
+/** The line in place of an empty list. It is green only if the console is live and sees all locks. */
+function calmLine({ totals, restricted, stale }) {
+  if (totals.stuck === undefined) return quiet('This node runs an older version, which does not find stuck locks.');
+  if (stale) return quiet('In the last state that this node knows, no lock was stuck and no renewal was overdue.');
   if (isNarrowed() && totals.locks === 0) return quiet('No lock matches. The other locks are not shown.');
-  const where = isNarrowed() || restricted ? `Of these ${count(totals.locks, 'lock')}, none has a waiter` : 'Nobody waits for a lock';
-  const except = totals.standby > 0 ? `, except ${count(totals.standby, 'candidate')} of elections whose leaders renew` : '';
-  const refusals = totals.refused > 0 ? `${count(totals.refused, 'refusal')} in the last hour` : `No refusal in the last ${period(coversMs)}`;
-  const isClear = complete && !restricted && !isNarrowed() && isLive() && totals.refused + totals.lost === 0;
-  return h(isClear ? 'p.good' : 'p.quiet', `${isClear ? '✓ ' : ''}${where}${except}. ${refusals}.`);
+  if (isNarrowed() || restricted) return quiet(`Of these ${count(totals.locks, 'lock')}, none is stuck or overdue.`);
+  return h(isLive() ? 'p.good' : 'p.quiet', '✓ No lock is stuck, and no renewal is overdue.');
+}
+
+/** One row for each host that has some in `field`. */
+function hostsTable(hosts = [], field, columns) {
+  const rows = hosts.filter((host) => host[field] > 0);
+  const all = (host) =>
+    address({ page: 'locks', find: host.host, ...(field === 'lost' ? { order: field } : { filter: field }) });
+  const locks = (host) => [
+    lockLink(host.first_lock),
+    host[field] > 1 && t` and ${h('a', { href: all(host) }, 'others')}`,
+  ];
+  const first = [
+    { title: 'Host', kind: 'first', cell: ({ host }) => h('span.name', ownerLink(host)) },
+    { title: 'Locks', cell: locks },
+  ];
+  return shortened(field, rows, rows.length, (shown) => table([...first, ...columns], shown, ({ host }) => host));
 }
 
 export function attentionView(overview, age) {
-  const { totals, contended, losses, complete, covers_ms: coversMs } = overview;
-  const lockRow = (lock) => namedRow(lock.name, summaryKinds(lock), verdictOf(lock, age), summaryWords(lock, age));
+  const stuck = overview.contended.filter((lock) => lock.stuck);
+  const columns = lockColumns(age).filter(({ order }) => order !== 'lost');
+  const locks = shortened('stuck', stuck, overview.totals.stuck, (shown) => table(columns, shown, ({ name }) => name));
+  const hosts = hostsTable(overview.hosts, 'overdue', [
+    { title: 'Overdue', kind: 'span', cell: (host) => h('b.bad', count(host.overdue, 'hold')) },
+    { title: 'All free in', kind: 'span', cell: (host) => span(host.expires_in_ms - age) },
+  ]);
+  return locks || hosts ? [locks, hosts] : calmLine(overview);
+}
+
+export function lossesView({ totals, hosts, hosts_total: total, complete, covers_ms: coversMs }, age) {
+  const last = { title: 'Last', kind: 'span', cell: (host) => `${span(host.lost_ms_ago + age, 1)} ago` };
   return [
-    limited('contended', contended, totals.contended, lockRow) || calmLine(overview),
-    losses.length > 0 && h('h3', 'Lost holds'),
-    limited('losses', losses, overview.losses_total, (loss) => lossRow(loss, age))
-      || (complete && h('p.more', `No hold${isNarrowed() ? ' of these' : ''} was lost in the last hour.`)),
-    !complete && h('p.more.warn', `These lists may lack refusals and losses from more than ${span(coversMs)} ago.`),
+    hostsTable(hosts, 'lost', [countColumn('Lost', 'lost'), last]),
+    totals.lost === 0 && quiet('None.'),
+    total > hosts?.length &&
+      h('p.more', `${count(total - hosts.length, 'more host has', 'more hosts have')} overdue or lost holds.`),
+    !complete && h('p.more.warn', `This list may lack losses from more than ${span(coversMs)} ago.`),
   ];
 }

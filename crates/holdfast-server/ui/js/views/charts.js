@@ -1,66 +1,147 @@
-// The charts of the last hour.
+// The charts of the overview. uPlot owns their elements, so they are updated and not drawn anew.
 
-import { h } from '../dom.js';
-import { countedMs, HOUR_MS } from '../state.js';
+import { byId, h } from '../dom.js';
+import { RANGES_MS, state } from '../state.js';
 import { count, exactSpan, number, span, sum } from '../text.js';
+import { choice } from './controls.js';
 
-function barsOf(values, slots, top) {
-  const bar = (value, at) => `M${slots - values.length + at} 100v-${Math.max(4, (100 * value) / top)}h.8V100z`;
-  return values.map((value, at) => (value > 0 ? bar(value, at) : '')).join('');
+const HEIGHT = 150;
+const COUNT_TICKS = [0, 1, 2, 3, 4, 5, 6, 7].flatMap((power) => [1, 2, 5].map((digit) => digit * 10 ** power));
+const MINUTE_TICKS_MS = [1, 2, 5, 10, 15, 30, 60, 120, 360, 1440, 14_400, 144_000].map((minutes) => minutes * 60_000);
+const TIME_TICKS_MS = [...COUNT_TICKS.filter((ms) => ms <= 20_000), ...MINUTE_TICKS_MS];
+
+const compact = new Intl.NumberFormat('en', { notation: 'compact' }).format;
+const duration = (ms) => (ms >= 1000 && ms < 120_000 ? `${Number((ms / 1000).toFixed(1))} s` : exactSpan(ms));
+const durationTick = (ms) => (ms >= 3_600_000 ? `${Number((ms / 3_600_000).toFixed(1))} h` : duration(ms));
+const color = (name) => () => getComputedStyle(document.body).getPropertyValue(`--${name}`);
+
+/** Each kind is a field of a step, its singular, and its color. */
+function counts(title, ...kinds) {
+  return {
+    title,
+    axis: { incrs: COUNT_TICKS, values: (_, ticks) => ticks.map(compact) },
+    format: number,
+    series: kinds.map(([field, , tone]) => ({ label: field, tone, read: (step) => step[field] })),
+    summary: (steps) =>
+      kinds.map(([field, noun]) => count(sum(steps.map((step) => step[field])), noun, field)).join(', '),
+  };
 }
 
-/** A bar chart with `slots` bars. The last value is at the right edge. */
-export function chart(values, slots, top, label, tone = '', ...layers) {
-  const attributes = { viewBox: `0 0 ${slots} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label };
-  return h(`svg.chart.${tone}`, attributes, h('path', { d: barsOf(values, slots, top) }), layers);
+function durations(title, field) {
+  return {
+    title,
+    axis: { incrs: TIME_TICKS_MS, values: (_, ticks) => ticks.map(durationTick) },
+    format: duration,
+    series: [
+      { label: 'longest', tone: 'chart-pale', read: (step) => step[field].longest_ms },
+      { label: 'mean', tone: 'chart', read: (step) => step[field].total_ms / Math.max(1, step[field].count) },
+    ],
+    summary(steps) {
+      const ended = steps.map((step) => step[field]).filter((spans) => spans.count > 0);
+      return ended.length > 0
+        ? `longest ${duration(Math.max(...ended.map((spans) => spans.longest_ms)))}`
+        : 'none has ended';
+    },
+  };
 }
 
-/** A bar that is filled to a share. It only repeats the numbers beside it. */
-export function meter(share, style = '') {
-  const attributes = { viewBox: '0 0 1 1', preserveAspectRatio: 'none', 'aria-hidden': true };
-  return h(`svg.meter.${style}`, attributes, h('rect', { width: share.toFixed(3), height: 1 }));
+const CHARTS = [
+  counts('Grants', ['grants', 'grant', 'chart']),
+  counts('Refusals', ['refusals', 'refusal', 'chart-pale'], ['losses', 'loss', 'bad']),
+  durations('Waiting time', 'waited'),
+  durations('Holding time', 'held'),
+];
+
+let figures = null;
+let drawn = null;
+
+/** Call it before uPlot loads. */
+export function prepareCharts() {
+  try {
+    Intl.getCanonicalLocales(navigator.language);
+  } catch {
+    // A browser in the POSIX locale reports a language on which uPlot fails.
+    Object.defineProperty(navigator, 'language', { value: 'en' });
+  }
+  matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => {
+    for (const { plot } of figures ?? []) plot.redraw();
+  });
 }
 
-/** One chart of the hour. `words` describes a step, and the time before `coversMs` is shaded. */
-function figure({ step_ms: stepMs, steps }, coversMs, { title, note, values, faint = [], tone, words }) {
-  const top = Math.max(...values, ...faint);
-  const column = (x, width, name, text) => h(`rect.${name}`, { x, y: 0, width, height: 100 }, h('title', text));
-  const ago = (at) => (at === steps.length - 1 ? 'this minute' : `${span((steps.length - 1 - at) * stepMs)} ago`);
-  return h('figure',
-    h('figcaption', h('b', title), h('span.axis', note)),
-    chart(values, steps.length, top, `${title}; ${note}`, tone,
-      h('path.faint', { d: barsOf(faint, steps.length, top) }),
-      coversMs < HOUR_MS && column(0, Math.max(0, steps.length - coversMs / stepMs), 'unknown', 'not fully known'),
-      steps.map((step, at) => (values[at] > 0 || faint[at] > 0) && column(at, 1, 'step', `${ago(at)}: ${words(step)}`))),
-    h('p.title.axis', h('span', '1 h ago'), h('span', 'now')));
+function options({ axis, format, series }) {
+  const style = {
+    stroke: color('quiet'),
+    font: '11px system-ui',
+    grid: { stroke: color('line'), width: 1 },
+    ticks: { show: false },
+  };
+  const bars = window.uPlot.paths.bars({ size: [0.85], align: -1 });
+  const toSeries = ({ label, tone }) => ({
+    label,
+    paths: bars,
+    width: 0,
+    fill: color(tone),
+    points: { show: false },
+    value: (_, value) => (value === null ? '' : format(value)),
+  });
+  return {
+    width: 0,
+    height: HEIGHT,
+    padding: [8, 14, 0, 0],
+    cursor: { y: false, drag: { x: false }, points: { show: false } },
+    legend: { markers: { width: 0, fill: (_, at) => `var(--${series[at - 1]?.tone})` } },
+    scales: {
+      x: { time: false, range: () => [-RANGES_MS[state.range], 0] },
+      y: { range: (_, __, max) => [0, Math.max(2, 1.1 * max)] },
+    },
+    axes: [
+      {
+        ...style,
+        size: 24,
+        space: 60,
+        incrs: MINUTE_TICKS_MS,
+        values: (_, ticks) => ticks.map((ms) => (ms ? `−${span(-ms)}` : 'now')),
+      },
+      { ...style, ...axis, size: 50, space: 26 },
+    ],
+    series: [{ label: 'Time', value: (_, ms) => (ms === null ? '' : `${span(-ms)} ago`) }, ...series.map(toSeries)],
+  };
 }
 
-function counts(steps, field, tone, ...noun) {
-  const values = steps.map((step) => step[field]);
-  const note = `peak ${number(Math.max(...values))} a minute`;
-  return { title: count(sum(values), ...noun), note, values, tone, words: (step) => count(step[field], ...noun) };
+function addFigure(chart) {
+  const summary = h('span.quiet');
+  const figure = h('figure', h('figcaption.title', h('b', chart.title), summary));
+  byId('charts').append(figure);
+  const plot = new window.uPlot(options(chart), null, figure);
+  new ResizeObserver(() => plot.setSize({ width: figure.clientWidth, height: HEIGHT })).observe(figure);
+  return { chart, plot, summary };
 }
 
-function durations(steps, field, title) {
-  const mean = ({ count: amount, total_ms: totalMs }) => totalMs / Math.max(1, amount);
-  const describe = (all) => `mean ${exactSpan(mean(all))}, longest ${exactSpan(all.longest_ms)}`;
-  const each = steps.map((step) => step[field]);
-  const faint = each.map((step) => step.longest_ms);
-  const total = { count: sum(each.map((it) => it.count)), total_ms: sum(each.map((it) => it.total_ms)), longest_ms: Math.max(...faint) };
-  const note = total.count > 0 ? describe(total) : 'none has ended';
-  return { title, note, values: each.map(mean), faint, words: (step) => describe(step[field]) };
+/** The charts are hidden without a timeline. */
+export function drawCharts(timeline) {
+  byId('charts').hidden = !timeline;
+  if (!timeline || timeline === drawn || !window.uPlot) return;
+  drawn = timeline;
+  figures ??= CHARTS.map(addFigure);
+  const steps = timeline.steps.slice(-RANGES_MS[state.range] / timeline.step_ms);
+  const times = steps.map((_, at) => (at + 1 - steps.length) * timeline.step_ms);
+  for (const { chart, plot, summary } of figures) {
+    summary.textContent = chart.summary(steps);
+    plot.setData([times, ...chart.series.map(({ read }) => steps.map(read))]);
+  }
 }
 
-export function activityView(overview) {
-  const { timeline } = overview;
-  const { steps, covers_ms: coversMs } = timeline;
+export function rangesView() {
+  const stepMs = state.overview?.timeline?.step_ms;
   return [
-    h('div.charts',
-      figure(timeline, coversMs, counts(steps, 'grants', '', 'grant')),
-      figure(timeline, countedMs(overview), counts(steps, 'refusals', 'warn', 'refusal')),
-      figure(timeline, countedMs(overview), counts(steps, 'losses', 'bad', 'loss', 'losses')),
-      figure(timeline, coversMs, durations(steps, 'waited', 'Waiting time')),
-      figure(timeline, coversMs, durations(steps, 'held', 'Holding time'))),
-    coversMs < HOUR_MS && h('p.more.warn', `Grants and times are complete for the last ${span(coversMs)} only. The rest is shaded.`),
+    stepMs && h('span.quiet', `${span(stepMs)} a bar`),
+    Object.entries(RANGES_MS).map(([range, ms]) => choice(span(ms), 'range', range, state.range)),
   ];
+}
+
+export function chartsNote({ timeline }) {
+  return (
+    timeline.covers_ms < RANGES_MS[state.range] &&
+    `Grants and times are complete for the last ${span(timeline.covers_ms)} only.`
+  );
 }

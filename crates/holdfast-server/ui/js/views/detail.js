@@ -1,13 +1,22 @@
 // The selected lock, session or owner.
 
 import { writeJson } from '../api.js';
-import { afterHold } from '../consequences.js';
+import { afterHold, connectionWords } from '../consequences.js';
 import { foreign, h, INVISIBLE, joined, markOf, quiet, row, t, tag } from '../dom.js';
 import { lockLink } from '../links.js';
-import { elapsed, mayOperate, state } from '../state.js';
+import { isOverdue, isTake, livenessLine } from '../liveness.js';
+import { elapsed, hasNoLeader, mayOperate, state } from '../state.js';
 import { count, exactSpan, moment, span } from '../text.js';
 import {
-  endingWords, isElection, isSilent, kindsOf, livenessLine, optionWords, ownerWords, refusalWords, slotWords, who, whyWords,
+  endingWords,
+  isElection,
+  kindsOf,
+  optionWords,
+  ownerWords,
+  refusalWords,
+  slotWords,
+  who,
+  whyWords,
 } from '../words.js';
 import { button, copyButton, limited } from './controls.js';
 
@@ -16,52 +25,90 @@ const DANGEROUS = { 'aria-haspopup': 'dialog', class: 'danger' };
 function endButton(lock, kind, value, owner) {
   const label = `End this ${kind} of ${owner.replace(INVISIBLE, markOf)}`;
   const attributes = { 'aria-label': label, 'aria-haspopup': 'dialog', class: kind === 'hold' ? 'danger' : null };
-  return mayOperate(lock.name) && button(`End this ${kind}…`, kind === 'hold' ? 'endHold' : 'endWait', value, attributes);
+  return (
+    mayOperate(lock.name) && button(`End this ${kind}…`, kind === 'hold' ? 'endHold' : 'endWait', value, attributes)
+  );
 }
 
 function holderRow(lock, holder, age) {
   const metadata = writeJson(holder.metadata);
-  return row(holder.fence,
+  return row(
+    holder.fence,
     h('div.title', h('span', who(holder)), endButton(lock, 'hold', holder.fence, holder.owner)),
     livenessLine(holder, age),
-    quiet(joined([
-      t`held for ${span(holder.held_ms + age)}${holder.since && t`, since ${moment(holder.since)}`}`,
-      `fence ${holder.fence}`,
-      ...optionWords(holder, age),
-    ])),
-    !['{}', 'null'].includes(metadata) && quiet(isElection(lock) ? 'value ' : 'metadata ', h('code', foreign(metadata))),
-    h('p', h('span.quiet', 'If it is ended: '), afterHold(lock, holder, age)),
-    quiet(ownerWords(holder.owner)));
+    quiet(
+      joined([
+        t`held for ${span(holder.held_ms + age)}${holder.since && t`, since ${moment(holder.since)}`}`,
+        `fence ${holder.fence}`,
+        ...optionWords(holder, age),
+      ]),
+    ),
+    !isTake(holder) &&
+      !['{}', 'null'].includes(metadata) &&
+      quiet(isElection(lock) ? 'value ' : 'metadata ', h('code', foreign(metadata))),
+    !hasNoLeader() && h('p', h('span.quiet', 'If it is ended: '), afterHold(lock, holder, age)),
+    quiet(ownerWords(holder.owner)),
+  );
 }
 
 function waiterRow(lock, waiter, at, age) {
   const facts = joined([`for ${span(waiter.waiting_ms + age)}`, ...optionWords(waiter, age)]);
-  return row(waiter.owner, h('div.title',
-    h('span', h('span.quiet', `${at + 1}. `), who(waiter), ' ', h('span.quiet', facts), ' ', at === 0 && tag('quiet', 'next')),
-    endButton(lock, 'wait', waiter.owner, waiter.owner)));
+  return row(
+    waiter.owner,
+    h(
+      'div.title',
+      h(
+        'span',
+        h('span.quiet', `${at + 1}. `),
+        who(waiter),
+        ' ',
+        h('span.quiet', facts),
+        ' ',
+        at === 0 && tag('quiet', 'next'),
+      ),
+      endButton(lock, 'wait', waiter.owner, waiter.owner),
+    ),
+  );
+}
+
+function redisWaiterRow(waiter, age) {
+  return row(
+    waiter.owner,
+    who(waiter),
+    ' ',
+    h('span.quiet', t`${foreign(waiter.method)} for ${span(waiter.waiting_ms + age)}`),
+  );
 }
 
 function pastRow(hold) {
-  return row(hold.fence,
+  return row(
+    hold.fence,
     h('p', who(hold), ' ', endingWords(hold.ended, hold)),
-    quiet(joined([`after ${exactSpan(hold.held_ms)}`, hold.at && moment(hold.at), `fence ${hold.fence}`, slotWords(hold)])));
+    quiet(
+      joined([`after ${exactSpan(hold.held_ms)}`, hold.at && moment(hold.at), `fence ${hold.fence}`, slotWords(hold)]),
+    ),
+  );
 }
 
 function lockView({ lock, history, summary }, age) {
   const refusals = summary && refusalWords(summary, age);
   const { holders, queue } = lock;
-  const [holding, waiting] = isElection(lock) ? ['Leader', 'Candidates'] : [holders.length > 1 ? 'Holders' : 'Holder', 'Waiting'];
-  const silentFirst = holders.toSorted((a, b) => isSilent(b) - isSilent(a));
+  const [holding, waiting] = isElection(lock)
+    ? ['Leader', 'Candidates']
+    : [holders.length > 1 ? 'Holders' : 'Holder', 'Waiting'];
+  const overdueFirst = holders.toSorted((a, b) => isOverdue(b) - isOverdue(a));
+  const stuck = summary?.stuck && h('b.bad', `No progress for ${span(summary.no_progress_ms)}. `);
   const endings = history?.endings ?? [];
   return [
-    h('p.why', { 'data-key': 'why' }, whyWords(lock, age), refusals && h('b.warn', t` ${refusals}.`)),
+    h('p.why', { 'data-key': 'why' }, stuck, whyWords(lock, age), refusals && t` ${refusals}.`),
     holders.length > 0 && h('h3', holding),
-    limited('holders', silentFirst, holders.length, (holder) => holderRow(lock, holder, age)),
+    limited('holders', overdueFirst, holders.length, (holder) => holderRow(lock, holder, age)),
     queue.length > 0 && h('h3', waiting),
     limited('queue', queue, lock.queue_length, (waiter, at) => waiterRow(lock, waiter, at, age)),
+    lock.redis_waiting > 0 && h('h3', 'Waiting at the Redis port'),
+    limited('redis', lock.redis_waiters ?? [], lock.redis_waiting, (waiter) => redisWaiterRow(waiter, age)),
     h('h3', 'History'),
-    limited('history', endings, endings.length, pastRow)
-      || quiet(history ? 'No earlier hold is known.' : 'The history needs a leader.'),
+    limited('history', endings, endings.length, pastRow) || quiet('No earlier hold is known.'),
     history?.next && quiet(t`${h('code', 'holdfast history')} lists older holds.`),
   ];
 }
@@ -69,10 +116,8 @@ function lockView({ lock, history, summary }, age) {
 function sessionView({ session }, age) {
   const locks = [...session.holds, ...session.waits];
   const mayEnd = state.rights.operate.includes('*') || (locks.length > 0 && !session.hidden && locks.every(mayOperate));
-  const names = (title, list) => list.length > 0 && [
-    h('h3', title),
-    limited(title, list, list.length, (name) => row(name, lockLink(name))),
-  ];
+  const names = (title, list) =>
+    list.length > 0 && [h('h3', title), limited(title, list, list.length, (name) => row(name, lockLink(name)))];
   return [
     h('p.why', t`${who(session)} keeps these locks with one renewal. When the session ends, all are free at once.`),
     livenessLine(session, age),
@@ -84,14 +129,25 @@ function sessionView({ session }, age) {
   ];
 }
 
-function ownerView({ holds: { holds, waits, holds_total: held, waits_total: waiting } }) {
+function ownerView({ holds: all }) {
+  const { holds, waits, holds_total: held, waits_total: waiting } = all;
   const { owner } = state.selected;
-  const toRow = ({ name, owner: label, fence }) => row(`${name} ${fence ?? label}`,
-    h('div.title', h('span.name', lockLink(name)), h('span.quiet', joined([foreign(label), fence && `fence ${fence}`]))));
+  const toRow = ({ name, owner: label, fence }) =>
+    row(
+      `${name} ${fence ?? label}`,
+      h(
+        'div.title',
+        h('span.name', lockLink(name)),
+        h('span.quiet', joined([foreign(label), fence && `fence ${fence}`])),
+      ),
+    );
   const mayEnd = [...holds, ...waits].some(({ name }) => mayOperate(name));
   const among = state.rights.read.includes('*') ? '' : ', among the locks that you may read';
   return [
-    h('p.why', t`${foreign(owner)} has ${count(held, 'hold')} and ${count(waiting, 'wait')}${among}.`),
+    h(
+      'p.why',
+      t`${foreign(owner)} has ${count(held, 'hold')} and ${count(waiting, 'wait')} in queues${among}. ${connectionWords(all)}`,
+    ),
     mayEnd && h('p', button('End all holds and waits…', 'endOwner', '', DANGEROUS)),
     held > 0 && h('h3', 'Holds'),
     limited('owned', holds, held, toRow),
@@ -103,7 +159,7 @@ function ownerView({ holds: { holds, waits, holds_total: held, waits_total: wait
 export function detailView() {
   const { selected, detail, outcome } = state;
   const title = (...text) => h('h2', { id: 'detail-title' }, text);
-  if (!selected) return [title('Details'), quiet('Choose a lock to see who holds it, who waits, and how earlier holds ended.')];
+
   const [[kind, value]] = Object.entries(selected);
   const name = [{ session: 'Session ', owner: 'Owner ' }[kind], foreign(value)];
   return [

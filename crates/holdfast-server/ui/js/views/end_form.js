@@ -23,7 +23,8 @@ export function endingCall() {
 
 export function endingCommand() {
   const [verb, name, fieldOfName] = ENDINGS[state.ending.kind].command(state.ending);
-  const option = ([field, value]) => `--${field.replace('_', '-')}${String(value).startsWith('-') ? '=' : ' '}${shellWord(String(value))}`;
+  const option = ([field, value]) =>
+    `--${field.replace('_', '-')}${String(value).startsWith('-') ? '=' : ' '}${shellWord(String(value))}`;
   const fields = Object.entries({ ...endingCall().body, endpoints: state.node });
   const options = fields.filter(([field]) => field !== fieldOfName).map(option);
   const words = name.startsWith('-') ? [...options, '--', shellWord(name)] : [shellWord(name), ...options];
@@ -35,11 +36,16 @@ export function renderEnding() {
   const kind = ENDINGS[ending.kind];
   const consequences = detail && kind.consequences(ending, detail, elapsed(detail));
   show('end-title', kind.title(ending));
-  show('end-consequences',
-    !isLive() && h('p.banner.warn', 'The page is not current. The locks may have changed.'),
+  show(
+    'end-consequences',
+    !isLive() && h('p.banner.warn', 'The console is not current. The locks may have changed.'),
     consequences
-      ? h('ul', consequences.filter(Boolean).map((line) => h('li', line)))
-      : h('p.banner.warn', { role: 'alert' }, 'This has already ended.'));
+      ? h(
+          'ul',
+          consequences.filter(Boolean).map((line) => h('li', line)),
+        )
+      : h('p.banner.warn', { role: 'alert' }, 'This has already ended.'),
+  );
   show('command', endingCommand());
   show('end-copy', copyButton('command'));
   show('end-confirm', `End ${kind.noun}`);

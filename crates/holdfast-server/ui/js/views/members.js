@@ -1,18 +1,19 @@
 // The members: their roles, disks, certificates and backups.
 
 import { foreign, h, joined, quiet } from '../dom.js';
-import { LAG_SAMPLES, state } from '../state.js';
-import { bytes, count, number, span } from '../text.js';
-import { chart, meter } from './charts.js';
-import { table } from './controls.js';
+import { state } from '../state.js';
+import { bytes, number, span } from '../text.js';
+import { meter, table } from './controls.js';
 
 const TITLES = ['Node', 'Lag', 'Disk', 'Fsync', 'Certificates', 'Last backup'];
 
 function identity(member) {
   const role = { leader: 'leads', follower: 'follows', learner: 'learns, without a vote' }[member.role];
-  const words = member.version === null
-    ? h('b.bad', 'does not answer', member.last_seen_ms !== null && ` for ${span(member.last_seen_ms)}`)
-    : role ?? foreign(member.role);
+  const own = state.cluster.leader_id === null ? 'answers' : role;
+  const words =
+    member.version === null
+      ? h('b.bad', 'does not answer', member.last_seen_ms !== null && ` for ${span(member.last_seen_ms)}`)
+      : (own ?? foreign(member.role));
   return [
     h('p', h('b', `Node ${member.id} `), words),
     quiet(joined([member.client_url ?? member.peer_addr, member.version].filter(Boolean).map(foreign))),
@@ -22,8 +23,7 @@ function identity(member) {
 function lagOf(member) {
   const lag = state.lag.get(member.id) ?? [];
   const peak = Math.max(0, ...lag);
-  const label = `Lag of node ${member.id}: at most ${count(peak, 'log entry', 'log entries')}`;
-  return member.lag !== null && [`${number(member.lag)}, peak ${number(peak)}`, chart(lag, LAG_SAMPLES, Math.max(10, peak), label)];
+  return member.lag !== null && `${number(member.lag)}, peak ${number(peak)}`;
 }
 
 /** Disk, fsync time, certificates and last backup. */
@@ -35,25 +35,48 @@ function vitals(report) {
   const warned = (subject, text) => h(warns(subject) ? 'b.warn' : 'span', text);
   const expiry = expiresMs > 0 ? `expire in ${span(expiresMs, 1)}` : 'expired';
   return [
-    [warned('disk', `${bytes(free)} free of ${bytes(total)}`), total > 0 && meter(1 - free / total, warns('disk') ? 'warn' : '')],
+    [
+      warned('disk', `${bytes(free)} free of ${bytes(total)}`),
+      total > 0 && meter(1 - free / total, warns('disk') ? 'warn' : ''),
+    ],
     warned('syncs', `${(report.fsync_us / 1000).toFixed(1)} ms`),
     warned('certificates', expiresMs === null ? 'no TLS' : expiry),
-    warned('backups', joined([
-      backupMs === null ? 'none' : `${span(backupMs, 1)} ago`,
-      h('span.quiet', everyMs ? `every ${span(everyMs)}` : 'no schedule'),
-    ])),
+    warned(
+      'backups',
+      joined([
+        backupMs === null ? 'none' : `${span(backupMs, 1)} ago`,
+        h('span.quiet', everyMs ? `every ${span(everyMs)}` : 'no schedule'),
+      ]),
+    ),
   ];
 }
 
 export function membersView() {
   if (!state.cluster) return quiet('Loading…');
   const { members, term, cluster_version: version, upgrade } = state.cluster;
-  const cells = (member) => [identity(member), lagOf(member), ...vitals(state.reports.find(({ id }) => id === member.id))];
-  const rows = members.map((member) => [member.id, cells(member).map((cell, at) => [TITLES[at], cell])]);
-  return [table('members', TITLES.map((title) => h('th', { scope: 'col' }, title)), rows), h('p.more', joined([
-    `Term ${term}`,
-    `cluster version ${version}`,
-    upgrade && `upgrade to ${upgrade.to} pending`,
-    ...(upgrade?.waits_for ?? []).map(foreign),
-  ]))];
+  const cells = (member) => [
+    identity(member),
+    lagOf(member),
+    ...vitals(state.reports.find(({ id }) => id === member.id)),
+  ];
+  const columns = TITLES.map((title, at) => ({
+    title,
+    kind: ['Node', 'Disk'].includes(title) ? 'first' : '',
+    cell: (row) => row.cells[at],
+  }));
+  const rows = members.map((member) => ({ id: member.id, cells: cells(member) }));
+  return [
+    table(columns, rows, ({ id }) => id),
+    h(
+      'p.more',
+      joined([
+        `As node ${state.cluster.node_id} sees it`,
+        state.cluster.cluster_id && ['cluster ', foreign(state.cluster.cluster_id)],
+        `term ${term}`,
+        `cluster version ${version}`,
+        upgrade && `upgrade to ${upgrade.to} pending`,
+        ...(upgrade?.waits_for ?? []).map(foreign),
+      ]),
+    ),
+  ];
 }

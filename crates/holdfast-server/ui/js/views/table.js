@@ -1,73 +1,74 @@
-// The table of locks, the list of sessions, and the tree of prefixes.
+// The table of locks, and the tree of prefixes.
 
 import { foreign, h, joined, quiet, row, tag } from '../dom.js';
-import { lockLink, ownerLink, sessionLink } from '../links.js';
-import { isNarrowed, LIST_MAX, state } from '../state.js';
-import { count, exactSpan, number, span } from '../text.js';
-import { liveness, summaryKinds, who } from '../words.js';
-import { meter } from './charts.js';
-import { button, table } from './controls.js';
+import { lockLink, ownerLink } from '../links.js';
+import { FILTERS, LIST_MAX, state } from '../state.js';
+import { number, span } from '../text.js';
+import { summaryKinds } from '../words.js';
+import { button, choice, countColumn, meter, pageButtons, table } from './controls.js';
 
-const orDash = (amount, format = number) => (amount > 0 ? format(amount) : null);
-
-function holderCell({ hold, holders, silent, delay_ms: delayMs }, age) {
+function holderCell({ hold, holders, silent, delay_ms: delayMs, blocked_by_key: isBlocked }, age) {
+  if (isBlocked) return 'blocked by a Redis key';
   if (!hold) return h('span.quiet', delayMs ? `delayed for ${span(delayMs - age)}` : 'free');
-  return [ownerLink(hold.owner), holders > 1 && ` and ${number(holders - 1)} more`, silent && [' ', tag('bad', 'silent')]];
-}
-
-/** The title of each column, its order in the API, and its cell. */
-const COLUMNS = [
-  ['Lock', 'name', (lock) => h('span.name', lockLink(lock.name), summaryKinds(lock))],
-  ['Holder', null, holderCell],
-  ['Held for', 'held', ({ hold }, age) => hold && span(hold.held_ms + age)],
-  ['Waiting', 'waiting', (lock) => orDash(lock.waiting)],
-  ['Refused', 'refused', (lock) => orDash(lock.refused)],
-  ['Waited', 'waited', (lock, age) => orDash(lock.waited_ms + lock.waiting * age, exactSpan)],
-  ['Lost', 'lost', (lock) => orDash(lock.lost)],
-];
-
-function heading([title, order]) {
-  const isAscending = (order === 'name') !== state.isReversed;
-  const isSorted = order === state.order;
-  const label = [title, isSorted && h('span', { 'aria-hidden': true }, isAscending ? ' ↑' : ' ↓')];
-  const direction = isAscending ? 'ascending' : 'descending';
-  return h('th', { scope: 'col', 'aria-sort': isSorted ? direction : null }, order ? button(label, 'sort', order) : title);
-}
-
-function sessionsView({ sessions }, age) {
-  const sessionRow = (session) => row(session.id,
-    h('p.name', sessionLink(session.id), ' of ', who(session)),
-    quiet(`holds ${count(session.held, 'lock')}, waits for ${session.waiting} · ${liveness(session, age).fact}`));
   return [
-    isNarrowed() && quiet('The search and the prefix do not narrow this list.'),
-    sessions.length > 0 ? h('ul.rows', sessions.map(sessionRow)) : quiet('No sessions.'),
+    ownerLink(hold.owner),
+    holders > 1 && ` and ${number(holders - 1)} more`,
+    silent && [' ', tag('bad', 'overdue')],
   ];
 }
 
-export function listView({ locks, sessionList }, age) {
-  if (sessionList) return sessionsView(sessionList, age);
-  const rows = locks.map((lock) => [lock.name, COLUMNS.map(([title, , cell]) => [title, cell(lock, age)])]);
-  return locks.length > 0 ? table('locks', COLUMNS.map(heading), rows, state.selected?.lock) : quiet('No locks.');
+const expiryCell = ({ expires_in_ms: leftMs }, age) => (leftMs === null ? 'never' : span(leftMs - age));
+const progressCell = ({ no_progress_ms: ms, stuck }) => ms >= 1000 && h(stuck ? 'b.bad' : 'span', span(ms));
+
+/** `order` is the column's order in the API. */
+export const lockColumns = (age) => [
+  {
+    title: 'Lock',
+    order: 'name',
+    kind: 'first',
+    cell: (lock) => h('span.name', lockLink(lock.name), summaryKinds(lock)),
+  },
+  { title: 'Holder', cell: (lock) => holderCell(lock, age) },
+  { title: 'No progress', order: 'contention', kind: 'span', cell: progressCell },
+  { ...countColumn('Waiting', 'waiting'), order: 'waiting' },
+  { ...countColumn('Refused', 'refused'), order: 'refused' },
+  { ...countColumn('Lost', 'lost'), order: 'lost' },
+  { title: 'Held for', order: 'held', kind: 'span', cell: ({ hold }) => hold && span(hold.held_ms + age) },
+  { title: 'Expires', order: 'expiry', kind: 'span', cell: ({ hold }) => hold && expiryCell(hold, age) },
+];
+
+function sortable(column) {
+  const { title, order } = column;
+  if (order !== state.order) return { ...column, heading: order && button(title, 'sort', order) };
+  const isAscending = ['name', 'expiry'].includes(order) !== Boolean(state.reverse);
+  const label = [title, h('span', { 'aria-hidden': true }, isAscending ? ' ↑' : ' ↓')];
+  return { ...column, heading: button(label, 'sort', order), sort: isAscending ? 'ascending' : 'descending' };
 }
 
-export function pagesView({ totals, locks, next, sessionList }) {
-  const isCut = !sessionList && totals.locks > locks.length;
-  const after = sessionList ? sessionList.next : next;
+export const filtersView = () =>
+  Object.entries(FILTERS).map(([filter, label]) => choice(label, 'filter', filter, state.filter));
+
+export function listView({ locks }, age) {
+  return locks.length > 0 ? table(lockColumns(age).map(sortable), locks, ({ name }) => name) : quiet('No such locks.');
+}
+
+export function pagesView({ totals, locks, next }) {
+  const isCut = totals.locks > locks.length;
   return [
     isCut && `${number(locks.length)} of ${number(totals.locks)} locks `,
     isCut && state.order !== 'name' && state.limit < LIST_MAX && button('Show more', 'moreRows'),
-    state.pages.length > 0 && button('Previous page', 'previousPage'),
-    after && button('Next page', 'nextPage', after),
+    pageButtons(next),
   ];
 }
 
 function prefixRow(prefix, label, totals, below) {
-  const facts = totals && joined([
-    `${number(totals.held)} held`,
-    totals.waiting > 0 && h(totals.waiting > totals.standby ? 'span.warn' : 'span', `${number(totals.waiting)} waiting`),
-    totals.refused > 0 && h('span.warn', `${number(totals.refused)} refused`),
-    totals.lost > 0 && h('span.bad', `${number(totals.lost)} lost`),
-  ]);
+  const facts =
+    totals &&
+    joined([
+      `${number(totals.held)} held`,
+      totals.stuck > 0 && h('span.bad', `${number(totals.stuck)} stuck`),
+      totals.overdue > 0 && h('span.bad', `${number(totals.overdue)} overdue`),
+    ]);
   const attributes = { 'aria-current': prefix === state.prefix ? 'true' : null, class: 'link' };
   return row(prefix, h('div.title', button(label, 'prefix', prefix, attributes), h('span.quiet', facts)), below);
 }
@@ -75,13 +76,21 @@ function prefixRow(prefix, label, totals, below) {
 /** The path from the root to the chosen prefix, and the children of that. */
 export function treeView({ totals, prefixes, prefixes_total: total }) {
   const segments = state.prefix.match(/[^/:]*[/:]/g) ?? [];
-  const childRow = ({ prefix, totals: own }) => prefixRow(
-    prefix, foreign(prefix.slice(state.prefix.length)), own, meter(own.held / Math.max(1, totals.held), 'slim'));
+  const childRow = ({ prefix, totals: own }) =>
+    prefixRow(
+      prefix,
+      foreign(prefix.slice(state.prefix.length)),
+      own,
+      meter(own.held / Math.max(1, totals.held), 'slim'),
+    );
   const level = (depth) => {
     const isLast = depth === segments.length;
     const children = h('ul', isLast ? prefixes.map(childRow) : level(depth + 1));
     const label = depth === 0 ? 'All locks' : foreign(segments[depth - 1]);
     return prefixRow(segments.slice(0, depth).join(''), label, isLast && totals, children);
   };
-  return [h('ul.tree', level(0)), total > prefixes.length && h('p.more', `and ${number(total - prefixes.length)} more`)];
+  return [
+    h('ul.tree', level(0)),
+    total > prefixes.length && h('p.more', `and ${number(total - prefixes.length)} more`),
+  ];
 }

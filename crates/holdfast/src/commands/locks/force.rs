@@ -80,7 +80,7 @@ pub(crate) fn force_release(args: ForceReleaseArgs) -> Result<(), Failure> {
     let call = client.force_release(&args.name, args.fence, Some(&by), &args.intervention.reason);
     answer(call, &args.output, |forced: &ForceReleased| {
         format!(
-            "ended the hold of {} with fence {}; its holder is told when it renews",
+            "ended the hold of {} with fence {}; its holder is told when it renews or releases",
             forced.name, forced.fence
         )
     })

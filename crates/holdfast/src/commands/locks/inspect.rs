@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use clap::Args;
-use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds};
+use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
 
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, answer, answer_or, client, consistency, parse_list_limit, read,
-    required_token,
+    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, parse_list_limit, read, required_token,
 };
 use crate::output::exit::{Failure, LOST};
 use crate::output::{duration, print};
@@ -66,6 +65,8 @@ pub(crate) struct HistoryArgs {
     #[arg(long, env = "HOLDFAST_BEFORE", value_name = "FENCE")]
     before: Option<u64>,
     #[command(flatten)]
+    read: ReadArgs,
+    #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
     client: ClientArgs,
@@ -75,6 +76,8 @@ pub(crate) struct HistoryArgs {
 pub(crate) struct WhyArgs {
     /// The lock's name
     name: String,
+    #[command(flatten)]
+    read: ReadArgs,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
@@ -136,7 +139,19 @@ fn fence_text(check: &FenceCheck) -> String {
 
 pub(crate) fn history(args: HistoryArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    answer(client.history(&args.name, args.limit, args.before), &args.output, history_text)
+    if !args.read.stale {
+        return read(client.history(&args.name, args.limit, args.before), &args.output, history_text);
+    }
+    let query = [
+        ("name", Some(args.name)),
+        ("limit", args.limit.map(|limit| limit.to_string())),
+        ("before", args.before.map(|fence| fence.to_string())),
+    ];
+    answer(
+        client.read::<PastHolds>("/v1/locks/-/history", &query, consistency(&args.read)),
+        &args.output,
+        history_text,
+    )
 }
 
 fn history_text(page: &PastHolds) -> String {
@@ -161,6 +176,9 @@ fn history_text(page: &PastHolds) -> String {
 
 pub(crate) fn why(args: WhyArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    let stale = "`holdfast get NAME --stale` reads the last state that one node knows";
-    answer_or(client.why(&args.name), &args.output, print::why, stale)
+    if !args.read.stale {
+        return read(client.why(&args.name), &args.output, print::why);
+    }
+    let query = [("name", Some(args.name))];
+    answer(client.read::<Why>("/v1/locks/-/why", &query, consistency(&args.read)), &args.output, print::why)
 }

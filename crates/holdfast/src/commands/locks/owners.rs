@@ -50,7 +50,7 @@ pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failur
         (0, 0) => format!("no hold and no wait of {} was ended", args.owner),
         (holds, waits) => {
             let ended = holds_and_waits(holds, waits);
-            format!("ended {ended} of {}; a holder is told when it renews", args.owner)
+            format!("ended {ended} of {}; a holder is told when it renews or releases", args.owner)
         }
     })?;
     match skipped {
@@ -89,7 +89,18 @@ fn preview(found: &OwnerHolds) -> String {
     rows.extend(found.waits.iter().map(|wait| row([&wait.name, &wait.owner, "waiting"])));
     let all = holds_and_waits(found.holds_total, found.waits_total);
     let exactly = found.max_fence.map(|fence| format!("; --max-fence {fence} spares newer holds"));
-    format!("{}\n{all} would end{}", table(&rows), exactly.unwrap_or_default())
+    let connections = found.redis_connections.map(|open| {
+        format!(
+            "\nRedis connections: {} took these holds, and {open} with this owner are open",
+            found.redis_takers
+        )
+    });
+    format!(
+        "{}\n{all} would end{}{}",
+        table(&rows),
+        exactly.unwrap_or_default(),
+        connections.unwrap_or_default()
+    )
 }
 
 fn holds_and_waits(holds: u64, waits: u64) -> String {

@@ -14,6 +14,9 @@ pub(crate) struct WatchArgs {
     /// Only locks with this prefix
     #[arg(default_value = "")]
     prefix: String,
+    /// The same as PREFIX. It has no variable
+    #[arg(long = "prefix", value_name = "TEXT", conflicts_with = "prefix")]
+    named_prefix: Option<String>,
     /// Start after this event number, the `seq` of another answer; default: now
     #[arg(long, env = "HOLDFAST_SINCE", value_name = "SEQ")]
     since: Option<u64>,
@@ -29,11 +32,9 @@ pub(crate) struct WatchArgs {
 /// Prints one line for each event, until it is interrupted.
 pub(crate) fn watch(args: WatchArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    let watch = if args.exact {
-        client.watch_lock(args.prefix, args.since)
-    } else {
-        client.watch(args.prefix, args.since)
-    };
+    let prefix = args.named_prefix.unwrap_or(args.prefix);
+    let watch =
+        if args.exact { client.watch_lock(prefix, args.since) } else { client.watch(prefix, args.since) };
     runtime::for_client()?.block_on(follow(watch, args.output.json))
 }
 

@@ -1,6 +1,7 @@
 //! `holdfast dev`: a whole cluster in this process.
 
 use std::io::{ErrorKind, Write};
+use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,8 +16,9 @@ use crate::process::logging::{self, LogArgs};
 use crate::process::runtime;
 use crate::process::signals::StopSignals;
 
-/// Hides election messages, because every start has an election.
-const LOG_LEVEL: &str = "warn,openraft=error";
+/// Hides what heals by itself: the election of every start, and the slow fsyncs and lost heartbeats of a busy machine.
+const LOG_LEVEL: &str = "warn,openraft=error,holdfast_replica=error,holdfast_server::health::transient=error";
+const OPEN_TO_EVERYBODY: &str = "This cluster is open to everybody who reaches its ports: anybody can take, end and flush all locks. Use it for tests only.";
 /// A start that takes longer reports what blocks it.
 const READY_SOON: Duration = Duration::from_secs(10);
 
@@ -30,6 +32,12 @@ pub(crate) struct DevArgs {
     /// Redis ports are 10200 above, and Sentinel ports 20200. A free port replaces one of these that is taken.
     #[arg(long, env = "HOLDFAST_BASE_PORT", value_name = "PORT", default_value_t = 7101)]
     base_port: u16,
+    /// Where the ports for clients listen, like 0.0.0.0 in a container; a PORT replaces --base-port. It has no variable
+    ///
+    /// Everybody who reaches them can take, end and flush all locks.
+    // HOLDFAST_LISTEN is meant for `serve`, and must not open a cluster without access control.
+    #[arg(long, value_name = "HOST[:PORT]", default_value = "localhost", value_parser = parse_listen)]
+    listen: (String, Option<u16>),
     /// Take only TLS, with a throw-away CA, and print the two variables that clients need
     #[arg(long, env = "HOLDFAST_SECURE", value_parser = FalseyValueParser::new())]
     secure: bool,
@@ -39,6 +47,17 @@ pub(crate) struct DevArgs {
     /// Prefixes of lock names, each of which is a group of its own in the metrics: jobs/,invoices/,…
     #[arg(long, env = "HOLDFAST_METRICS_PREFIXES", value_name = "LIST")]
     metrics_prefixes: Option<String>,
+}
+
+fn parse_listen(text: &str) -> Result<(String, Option<u16>), String> {
+    if let Ok(address) = text.trim_matches(['[', ']']).parse::<Ipv6Addr>() {
+        return Ok((format!("[{address}]"), None));
+    }
+    let (host, port) = text.rsplit_once(':').map_or((text, None), |(host, port)| (host, Some(port)));
+    match port.map(str::parse).transpose() {
+        Ok(port) if !host.is_empty() => Ok((host.into(), port)),
+        _ => Err("must be HOST or HOST:PORT with a port up to 65535, like 0.0.0.0 or [::]:7101".into()),
+    }
 }
 
 /// Runs a development cluster until it is told to stop.
@@ -51,15 +70,20 @@ pub(crate) fn run(args: DevArgs, log: &LogArgs) -> Result<(), Failure> {
 fn serve_all(args: DevArgs) -> Result<(), Failure> {
     runtime::multi_threaded()?.block_on(async {
         let stop = StopSignals::new()?;
+        let (host, port) = args.listen;
         let options = DevOptions {
             nodes: args.nodes,
-            base_port: args.base_port,
+            host,
+            base_port: port.unwrap_or(args.base_port),
             data_dir: args.data_dir.filter(|path| !path.as_os_str().is_empty()),
             metrics_prefixes: args.metrics_prefixes,
             secure: args.secure,
             ..DevOptions::default()
         };
         let mut cluster = dev_cluster(options).await.map_err(explain)?;
+        if cluster.is_exposed() && !args.secure {
+            say(OPEN_TO_EVERYBODY);
+        }
         output::line(&cluster.urls().join("\n"))?;
         if let Some(certs) = cluster.operator_certs() {
             output::line(&format!("export HOLDFAST_ENDPOINTS={}", cluster.urls().join(",")))?;
@@ -100,7 +124,7 @@ fn usage_hint(url: &str) -> String {
         _ => ("Try", format!(" --endpoints {url}")),
     };
     format!(
-        "The web page is at {url}/ui\n{first}: holdfast lock demo{endpoints} -- sleep 30\nCtrl-C ends the cluster."
+        "The console is at {url}/ui\n{first}: holdfast lock demo{endpoints} -- sleep 30\nCtrl-C ends the cluster."
     )
 }
 

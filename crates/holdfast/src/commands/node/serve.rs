@@ -108,6 +108,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         redis_upstream_ca_file: args.redis_upstream_ca_file,
         redis_listen: args.redis_listen,
         redis_advertise: args.redis_advertise,
+        redis_trusted_proxies: args.redis_trusted_proxies,
         sentinel_listen: args.sentinel_listen,
         sentinel_advertise: args.sentinel_advertise,
         redis_max_memory: args.redis_max_memory,

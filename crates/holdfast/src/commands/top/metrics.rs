@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Metrics {
     pub(super) is_ready: bool,
-    /// Answered requests.
+    /// Answered HTTP requests, and Redis commands.
     pub(super) requests: f64,
     pub(super) held: u64,
     pub(super) waiting: u64,
@@ -16,6 +16,18 @@ pub(super) struct Metrics {
     pub(super) free_bytes: u64,
     pub(super) syncs: Fsyncs,
     pub(super) groups: BTreeMap<String, Group>,
+    pub(super) redis: RedisPort,
+}
+
+/// The Redis port of one node, and the key space.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct RedisPort {
+    pub(super) keys: u64,
+    pub(super) bytes: u64,
+    /// 0 without a Redis port.
+    pub(super) bytes_max: u64,
+    pub(super) connections: u64,
+    pub(super) errors: f64,
 }
 
 /// The log's fsync statistics.
@@ -47,7 +59,12 @@ impl Metrics {
         let (value, label) = (*value, |key: &str| labels.get(key).cloned());
         match *name {
             "holdfast_ready" => self.is_ready = value > 0.0,
-            "holdfast_http_requests_total" => self.requests += value,
+            "holdfast_http_requests_total" | "holdfast_redis_commands_total" => self.requests += value,
+            "holdfast_redis_keys" => self.redis.keys = whole(value),
+            "holdfast_redis_key_bytes" => self.redis.bytes = whole(value),
+            "holdfast_redis_key_bytes_max" => self.redis.bytes_max = whole(value),
+            "holdfast_redis_connections" => self.redis.connections = whole(value),
+            "holdfast_redis_errors_total" => self.redis.errors += value,
             "holdfast_locks_held" => self.held = whole(value),
             "holdfast_waiters" => self.waiting = whole(value),
             "holdfast_sessions" => self.sessions = whole(value),
@@ -63,7 +80,9 @@ impl Metrics {
                 self.syncs.buckets.extend(bound.map(|bound| (bound, value)));
             }
             "holdfast_lock_holders" => self.of_group(labels, |group| group.holders = value),
-            "holdfast_lock_queue_length" => self.of_group(labels, |group| group.queued = value),
+            "holdfast_lock_queue_length" | "holdfast_lock_redis_waiters" => {
+                self.of_group(labels, |group| group.queued += value)
+            }
             "holdfast_lock_endings_total" => self.of_group(labels, |group| group.endings += value),
             _ => {}
         }

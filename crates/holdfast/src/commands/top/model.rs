@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_api::latest::{Cluster, LockEvent, LockSummary, Overview};
 
-use super::metrics::{Fsyncs, Metrics};
+use super::metrics::{Fsyncs, Metrics, RedisPort};
 
 /// Events that are kept.
 const EVENTS_MAX: usize = 200;
@@ -156,6 +156,15 @@ impl Model {
     /// Requests that a node answers in a second.
     pub(super) fn requests(&self, node: u64) -> Rate {
         self.rate(node, |metrics| metrics.requests)
+    }
+
+    /// The Redis port with the lowest limit, and the connections and errors per second of all. None if no node has one.
+    pub(super) fn redis(&self) -> Option<(&RedisPort, u64, Rate)> {
+        let nodes = &self.last.as_ref()?.nodes;
+        let ports = nodes.values().map(|metrics| &metrics.redis).filter(|port| port.bytes_max > 0);
+        let connections = ports.clone().map(|port| port.connections).sum();
+        let errors = nodes.keys().map(|node| self.rate(*node, |metrics| metrics.redis.errors)).sum();
+        Some((ports.min_by_key(|port| port.bytes_max)?, connections, errors))
     }
 
     /// A node's fsync latency since the previous sample.

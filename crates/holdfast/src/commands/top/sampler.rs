@@ -5,11 +5,13 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use holdfast_api::latest::{Cluster, LockEvent, Overview};
-use holdfast_client::{CallError, Client, Consistency, Page, Search, WatchItem};
+use holdfast_client::{CallError, Client, Consistency, WatchItem};
 use tokio::sync::mpsc;
 
 use super::metrics::Metrics;
 use super::model::{Order, Sample};
+use super::source::Source;
+use crate::api::FilterArgs;
 
 /// The number of held locks in each sample.
 const PAGE_LEN: usize = 100;
@@ -21,36 +23,50 @@ const WATCH_RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Takes the samples.
 #[derive(Debug)]
 pub(super) struct Sampler {
-    client: Client,
+    source: Source,
+    filter: FilterArgs,
+    /// That of the reads while there is a leader.
+    consistency: Consistency,
     begun: Instant,
 }
 
 impl Sampler {
-    pub(super) fn new(client: Client) -> Self {
-        Self { client, begun: Instant::now() }
+    pub(super) fn new(source: Source, filter: FilterArgs, consistency: Consistency) -> Self {
+        Self { source, filter, consistency, begun: Instant::now() }
+    }
+
+    /// Forwards the events of the node that is shown, until the receiver is dropped.
+    pub(super) async fn follow(&self, sender: mpsc::Sender<(String, LockEvent)>) {
+        let mut moves = self.source.client.subscribe();
+        while !sender.is_closed() {
+            tokio::select! {
+                () = forward(self.source.client(), self.filter.prefix().unwrap_or_default(), &sender) => {}
+                _ = moves.changed() => {}
+            }
+        }
     }
 
     /// Takes one sample.
     pub(super) async fn take(&self, order: Order) -> Sample {
-        let cluster = self.client.cluster().await;
-        let cluster = cluster.and_then(|answer| answer.parse::<Cluster>()).map_err(|error| error.to_string());
+        let cluster = self.source.cluster().await.map_err(|error| error.to_string());
+        let client = self.source.client();
         let (nodes, overview) = match &cluster {
-            Ok(cluster) => tokio::join!(metrics(&self.client, cluster), self.overview(cluster, order)),
+            Ok(cluster) => tokio::join!(metrics(&client, cluster), self.overview(cluster, order)),
             Err(_) => (BTreeMap::new(), Err("no node answers".into())),
         };
         Sample { at: self.begun.elapsed(), cluster, nodes, overview, order }
     }
 
     async fn overview(&self, cluster: &Cluster, order: Order) -> Result<Overview, String> {
-        let consistency =
-            if cluster.leader_id.is_some() { Consistency::Linearizable } else { Consistency::Stale };
+        let consistency = if cluster.leader_id.is_some() { self.consistency } else { Consistency::Stale };
         let order = match order {
             Order::Held => "held",
             Order::Left => "expiry",
             Order::Name => "name",
         };
-        let page = Page { limit: Some(PAGE_LEN), ..Page::default() };
-        match self.client.overview(&page, &Search::default(), order, consistency).await {
+        let mut query = self.filter.query();
+        query.extend([("order", Some(order.into())), ("limit", Some(PAGE_LEN.to_string()))]);
+        match self.source.client().read("/v1/overview", &query, consistency).await {
             Ok(answer) => Ok(answer.value),
             Err(CallError::Refused(refusal)) if refusal.status == 404 => {
                 Err("this node is older than 0.3 and ranks no locks; use `holdfast list`".into())
@@ -68,9 +84,8 @@ async fn metrics(client: &Client, cluster: &Cluster) -> BTreeMap<u64, Metrics> {
     join_all(reads).await.into_iter().flatten().collect()
 }
 
-/// Forwards events until the receiver is dropped.
-pub(super) async fn follow(client: Client, sender: mpsc::Sender<(String, LockEvent)>) {
-    let mut watch = client.watch("", None);
+async fn forward(client: Client, prefix: String, sender: &mpsc::Sender<(String, LockEvent)>) {
+    let mut watch = client.watch(prefix, None);
     while !sender.is_closed() {
         match watch.next().await {
             Ok(WatchItem::Event { kind, json, .. }) => {

@@ -14,6 +14,8 @@ const HIGH: u16 = 30;
 /// Most members and groups that are shown on a low screen.
 const MEMBERS_MAX: usize = 7;
 const GROUPS_MAX: usize = 6;
+const HOSTS_MAX: usize = 3;
+const REASONS_MAX: usize = 5;
 const HOUR_MS: u64 = 3_600_000;
 const KEYS: &str = "q quit  p pause  sort: h held longest, l least left, n name  up/down choose";
 
@@ -128,8 +130,15 @@ impl Page<'_> {
             _ => Color::Red,
         };
         self.text(&status, Style::new().fg(colour));
-        if !health.reasons.is_empty() {
-            self.text(&health.reasons.join("; "), Style::new().fg(colour));
+        for reason in health.reasons.iter().take(REASONS_MAX) {
+            self.text(reason, Style::new().fg(colour));
+        }
+        self.more(health.reasons.len(), REASONS_MAX, "problems");
+        if health.status == "down" {
+            self.text(
+                "nothing is granted or renewed: holders stop their work within one TTL",
+                Style::new().fg(colour),
+            );
         }
         let totals = model.totals();
         let causes: Vec<_> = totals
@@ -160,7 +169,40 @@ impl Page<'_> {
         self.text(&counts, Style::new());
         let (grants, endings) = (per_second(totals.grants), per_second(totals.endings));
         self.text(&format!("grants/s {grants}  endings/s {endings}{causes}"), Style::new());
+        self.redis(model);
+        self.attention(model);
         self.y += self.gap;
+    }
+
+    fn redis(&mut self, model: &Model) {
+        let Some((port, connections, errors)) = model.redis() else { return };
+        let memory = format!(
+            "{} of {} ({}%)",
+            bytes(port.bytes),
+            bytes(port.bytes_max),
+            port.bytes * 100 / port.bytes_max
+        );
+        let line = format!(
+            "Redis {memory}  keys {}  clients {connections}  errors/s {}",
+            port.keys,
+            per_second(errors)
+        );
+        self.text(&line, Style::new());
+    }
+
+    fn attention(&mut self, model: &Model) {
+        let Ok(overview) = model.overview() else { return };
+        let LockTotals { stuck, overdue, .. } = overview.totals;
+        if stuck + overdue > 0 {
+            self.text(
+                &format!("needs attention: stuck locks {stuck}  overdue holds {overdue}"),
+                Style::new().fg(Color::Red),
+            );
+        }
+        for host in overview.hosts.iter().take(HOSTS_MAX) {
+            self.text(&contention::host(host), Style::new().fg(Color::Yellow));
+        }
+        self.more(usize::try_from(overview.hosts_total).unwrap_or(usize::MAX), HOSTS_MAX, "hosts");
     }
 
     fn members(&mut self, model: &Model) {
@@ -255,7 +297,7 @@ impl Page<'_> {
     }
 
     fn contended(&mut self, model: &Model, lines: u16) {
-        let widths = [self.name_width(54), 7, 7, 7, 8, 20];
+        let widths = [self.name_width(58), 7, 7, 11, 8, 20];
         self.heading(&[&["MOST CONTENDED"][..], &contention::HEADINGS].concat(), &widths);
         match model.overview() {
             Ok(overview) => {
@@ -264,7 +306,8 @@ impl Page<'_> {
                 };
                 let shown = (0..=overview.contended.len()).rfind(|shown| fits(*shown)).unwrap_or(0);
                 for lock in &overview.contended[..shown] {
-                    self.row(&contention::cells(lock).each_ref().map(String::as_str), &widths, Style::new());
+                    let style = if lock.stuck { Style::new().fg(Color::Red) } else { Style::new() };
+                    self.row(&contention::cells(lock).each_ref().map(String::as_str), &widths, style);
                 }
                 if let Some(verdict) = contention::verdict(overview, shown) {
                     self.text(&verdict, Style::new().add_modifier(Modifier::DIM));
@@ -303,7 +346,7 @@ impl Page<'_> {
 /// Owner, fence, how long, how much is left.
 fn holding(lock: &LockSummary) -> [String; 4] {
     let Some(hold) = &lock.hold else { return Default::default() };
-    let left = hold.expires_in_ms.map_or_else(|| "-".into(), duration::text);
+    let left = hold.expires_in_ms.map_or_else(|| "no TTL".into(), duration::text);
     [contention::holder(lock), hold.fence.to_string(), duration::text(hold.held_ms), left]
 }
 

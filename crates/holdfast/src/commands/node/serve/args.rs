@@ -114,7 +114,7 @@ pub(crate) struct ServeArgs {
     /// IP addresses, localhost and the host of --advertise are always allowed.
     #[arg(long, env = "HOLDFAST_PAGE_HOSTS", value_name = "HOST,HOST,…")]
     pub(crate) page_hosts: Option<String>,
-    /// The members' URLs to which the web page fails over [default: their --advertise URLs]
+    /// The members' URLs to which the console fails over [default: their --advertise URLs]
     #[arg(long, env = "HOLDFAST_PAGE_URLS", value_name = "URL,URL,…")]
     pub(crate) page_urls: Option<String>,
     /// The node's certificate folder: ca.crt, tls.crt, tls.key, optionally revoked.crl [default: no TLS]
@@ -142,6 +142,11 @@ pub(crate) struct ServeArgs {
     /// The address of the Redis port that Sentinel clients are told [default: from --redis-listen and --advertise]
     #[arg(long, env = "HOLDFAST_REDIS_ADVERTISE", value_name = "HOST:PORT")]
     pub(crate) redis_advertise: Option<String>,
+    /// The load balancers that may name their clients by the PROXY protocol, like 10.0.0.9,10.1.0.0/16
+    ///
+    /// It applies to the Redis port and the Sentinel port.
+    #[arg(long, env = "HOLDFAST_REDIS_TRUSTED_PROXIES", value_name = "LIST")]
+    pub(crate) redis_trusted_proxies: Option<String>,
     /// The old Redis to move from, as `redis://HOST:PORT` or `rediss://USER@HOST:PORT`
     ///
     /// The Redis port forwards to it until `holdfast redis take-over`. Give all nodes the same.

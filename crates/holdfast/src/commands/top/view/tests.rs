@@ -14,6 +14,7 @@ fn cluster(leader: Option<u64>, health: &str, reasons: &[&str]) -> Cluster {
     let member = |id: u64| {
         let is_known = leader.is_some() || id != 3;
         let role = if leader == Some(id) { "leader" } else { "follower" };
+        let role = if is_known { role } else { "unknown" };
         json!({
             "id": id, "role": role, "voter": true, "peer_addr": format!("10.0.0.{id}:7201"),
             "client_url": is_known.then(|| format!("http://10.0.0.{id}:7101")), "version": is_known.then_some("0.1.0"),
@@ -45,6 +46,7 @@ fn metrics(round: f64, groups: &[&str]) -> Metrics {
         free_bytes: 12_345_678_901,
         syncs: Fsyncs { count: round * 100.0, seconds: round * 0.12, buckets: Vec::new() },
         groups: groups.iter().map(group).collect(),
+        ..Metrics::default()
     }
 }
 
@@ -62,7 +64,7 @@ fn lock(name: &str, owner: &str, fence: u64, held_ms: u64, waiting: u64) -> Lock
         hold: Some(hold),
         contended: waiting > 0,
         waiting,
-        waited_ms: waiting * 8_300,
+        no_progress_ms: waiting * 830,
         ..LockSummary::default()
     }
 }

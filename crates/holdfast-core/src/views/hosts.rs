@@ -1,0 +1,87 @@
+//! The host in an owner's label, and the hosts whose holds are overdue or have expired.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::Ipv6Addr;
+
+use crate::views::timeline::RANKED_MAX;
+
+/// The most hosts that one survey tells apart.
+const HOSTS_MAX: usize = 10_000;
+
+/// The overdue and the expired holds of one host.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HostRow {
+    /// See [`host_of`].
+    pub host: String,
+    /// Its holds whose renewal is overdue.
+    pub overdue: u64,
+    /// When the last of those expires.
+    pub expires_in_ms: Option<u64>,
+    /// The locks whose last loss in the last hour was a hold of this host.
+    pub lost: u64,
+    /// The time since the latest of those losses.
+    pub lost_ms_ago: Option<u64>,
+    /// The first of all these locks, by name.
+    pub first_lock: String,
+}
+
+/// The `HOST` of a label `HOST:PID`, or else the whole label. The colons of an IPv6 address separate nothing.
+pub fn host_of(label: &str) -> &str {
+    let Some((first, _)) = label.split_once(':') else { return label };
+    if let Some(end) = label.find(']').filter(|_| first.contains('[')) {
+        return &label[..=end];
+    }
+    let address_start = first.rfind('@').map_or(0, |at| at + 1);
+    let ends = label.match_indices(':').map(|(at, _)| at).chain([label.len()]);
+    let address_end = ends.rev().find(|end| label[address_start..*end].parse::<Ipv6Addr>().is_ok());
+    match address_end {
+        Some(end) => &label[..end],
+        None if first.is_empty() => label,
+        None => first,
+    }
+}
+
+/// Whether a search for the owner `wanted` finds this label: it is the label, or a part before a colon, such as its host.
+pub fn covers_owner(wanted: &str, label: &str) -> bool {
+    let Some(rest) = label.strip_prefix(wanted) else { return false };
+    rest.is_empty() || rest.starts_with(':') && wanted.len() >= host_of(label).len()
+}
+
+/// Sums up holds by host.
+#[derive(Default)]
+pub(super) struct Hosts<'a>(BTreeMap<&'a str, HostRow>);
+
+impl<'a> Hosts<'a> {
+    pub(super) fn add_overdue(&mut self, label: &'a str, lock: &str, left_ms: u64) {
+        if let Some(row) = self.row(label, lock) {
+            row.overdue += 1;
+            row.expires_in_ms = row.expires_in_ms.max(Some(left_ms));
+        }
+    }
+
+    pub(super) fn add_lost(&mut self, label: &'a str, lock: &str, age_ms: u64) {
+        if let Some(row) = self.row(label, lock) {
+            row.lost += 1;
+            row.lost_ms_ago = Some(row.lost_ms_ago.map_or(age_ms, |latest| latest.min(age_ms)));
+        }
+    }
+
+    fn row(&mut self, label: &'a str, lock: &str) -> Option<&mut HostRow> {
+        let host = host_of(label);
+        if self.0.len() == HOSTS_MAX {
+            return self.0.get_mut(host);
+        }
+        let new = || HostRow { host: host.into(), first_lock: lock.into(), ..HostRow::default() };
+        Some(self.0.entry(host).or_insert_with(new))
+    }
+
+    /// The worst hosts, and the number of all.
+    pub(super) fn finish(self) -> (Vec<HostRow>, u64) {
+        let mut rows: Vec<_> = self.0.into_values().collect();
+        let total = rows.len() as u64;
+        rows.sort_by_key(|row| Reverse((row.overdue, row.lost)));
+        rows.truncate(RANKED_MAX);
+        (rows, total)
+    }
+}

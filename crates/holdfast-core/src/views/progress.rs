@@ -1,0 +1,113 @@
+//! How long a lock has been wanted without being granted to anybody.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::values::owner::Owner;
+use crate::values::text::LockName;
+use crate::views::contention::{Demand, RECENT_REFUSAL_MS};
+use crate::views::filter::{Criteria, Filter, NameRange};
+use crate::views::scan::{Entry, LockScan};
+
+/// A lock with a waiter is stuck after this time without progress.
+const STUCK_WITH_WAITERS_MS: u64 = 10_000;
+/// Callers that do not wait get more time, because the rivals of a cron job start some seconds apart.
+const STUCK_WITH_REFUSALS_MS: u64 = 60_000;
+/// How many of the latest events are searched for the release of a lock that is between two holders.
+const EVENTS_SEARCHED: usize = 256;
+
+/// The clients that wait at the Redis ports, the longest wait of each lock first. They are no part of the table.
+pub type RedisWaiters = BTreeMap<LockName, Vec<RedisWaiter>>;
+
+/// A client of the Redis port that waits for a lock. It has no place in the queue.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RedisWaiter {
+    /// Public label.
+    pub owner: Owner,
+    /// How it waits.
+    pub method: WaitMethod,
+    /// For how long it has waited.
+    pub waiting_ms: u64,
+}
+
+/// How a Redis client waits. The order of the variants is the encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum WaitMethod {
+    /// It repeats its take.
+    Polling,
+    /// It waits in a blocking pop.
+    Blocked,
+    /// It waits for a message.
+    Subscribed,
+}
+
+/// The worst cases among some locks. The candidates of an election whose leader renews do not count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Progress {
+    /// The longest current wait.
+    pub longest_wait_ms: u64,
+    /// The longest [`Demand::no_progress_ms`].
+    pub no_progress_ms: u64,
+    /// The holds whose renewal is overdue.
+    pub overdue: u64,
+    /// The clients that wait at the Redis ports.
+    pub redis_waiters: u64,
+}
+
+impl Demand {
+    /// Whether the lock has gone without progress for so long that an operator should look.
+    pub fn is_stuck(&self) -> bool {
+        self.no_progress_ms >= if self.waiters > 0 { STUCK_WITH_WAITERS_MS } else { STUCK_WITH_REFUSALS_MS }
+    }
+}
+
+impl LockScan {
+    /// Sums up all locks in `groups` groups. `group_of` gives the index for a name.
+    pub fn progress(&self, groups: usize, group_of: impl Fn(&str) -> usize) -> Vec<Progress> {
+        let mut all = vec![Progress::default(); groups];
+        let filter = Filter::new(vec![NameRange::ALL], Criteria::default());
+        for entry in self.entries(&filter, None) {
+            let demand = self.demand(&entry);
+            if demand.is_contended {
+                let group = &mut all[group_of(entry.name)];
+                group.longest_wait_ms = group.longest_wait_ms.max(demand.longest_wait_ms);
+                group.no_progress_ms = group.no_progress_ms.max(demand.no_progress_ms);
+                group.redis_waiters += entry.past.redis_waiters.len() as u64;
+            }
+            if demand.overdue > 0 {
+                all[group_of(entry.name)].overdue += demand.overdue;
+            }
+        }
+        all
+    }
+
+    /// The time for which somebody has wanted the lock since its last grant.
+    pub(super) fn no_progress_ms(&self, entry: &Entry<'_>, demand: &Demand) -> u64 {
+        let wanted_ms = demand.longest_wait_ms.max(self.refusing_ms(entry, demand));
+        if wanted_ms == 0 {
+            return 0;
+        }
+        if let Some(granted_at) = entry.holders().map(|holder| holder.granted_at).max() {
+            return wanted_ms.min(self.now.since(granted_at));
+        }
+        let is_polled = entry.past.redis_waiters.iter().any(|waiter| waiter.method == WaitMethod::Polling);
+        if is_polled && entry.lock.is_none() && self.plain_key(entry).is_none() {
+            return 0; // The next poll gets it.
+        }
+        let mut latest = self.events.kept().iter().rev().take(EVENTS_SEARCHED);
+        let release = latest.find(|event| event.lock.as_str() == entry.name && event.fence().is_some());
+        release.map_or(wanted_ms, |event| wanted_ms.min(self.now.since(event.at)))
+    }
+
+    /// The time from the first to the last refusal of the current hold. It is about 0 for the losers of one race.
+    fn refusing_ms(&self, entry: &Entry<'_>, demand: &Demand) -> u64 {
+        let Some(refusals) = entry.past.refusals.filter(|_| demand.refused_during_hold > 0) else { return 0 };
+        let has_permits = entry.lock.is_some_and(|lock| lock.extras.limit.is_some() && !lock.is_full());
+        let is_released =
+            entry.lock.and_then(|lock| lock.holders.first()).is_some_and(|hold| hold.is_releasing());
+        let span_ms = refusals.last_at.since(refusals.note.streak.1);
+        let have_given_up = self.now.since(refusals.last_at) > RECENT_REFUSAL_MS.max(2 * span_ms);
+        if has_permits || is_released || have_given_up { 0 } else { span_ms }
+    }
+}

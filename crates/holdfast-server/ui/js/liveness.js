@@ -1,0 +1,64 @@
+// What a lease says about whether its holder or session is alive.
+
+import { h } from './dom.js';
+import { HOUR_MS, hasNoLeader, isLive, state } from './state.js';
+import { exactSpan, span } from './text.js';
+
+/** An older renewal does not show that the holder lives. */
+const RECENT_MS = 60_000;
+/** A TTL that is set this soon after a take belongs to the take, as with `SETNX` and `EXPIRE`. */
+const FIRST_TTL_WITHIN_MS = 1000;
+/** The API cuts the TTL of a Redis key off here. */
+const TTL_MAX_MS = 24 * HOUR_MS;
+
+export const isTake = (holder) => holder.metadata?.via === 'redis';
+const silenceOf = (holder) => holder.ttl_ms - holder.expires_in_ms;
+const hasExtended = (take) => take.ttl_ms < TTL_MAX_MS && take.held_ms - silenceOf(take) > FIRST_TTL_WITHIN_MS;
+
+/** The maximum hold cuts the lease short, so the lease does not show when it was renewed. */
+const isCutShort = (holder) => holder.max_left_ms <= holder.expires_in_ms;
+
+/** Holdfast's clients renew after a third of the TTL. Redis clients do it by two thirds, or never. */
+export function isOverdue(holder) {
+  if (isTake(holder)) return hasExtended(holder) && holder.expires_in_ms < holder.ttl_ms / 4;
+  return !holder.releasing && !isCutShort(holder) && holder.expires_in_ms < holder.ttl_ms / 2;
+}
+
+/** Whether a holder or a session is alive: the fact, and what follows from it. */
+export function liveness(holder, age) {
+  const left = span(holder.expires_in_ms - age);
+  const silence = silenceOf(holder);
+  if (isTake(holder) && holder.metadata.expires === false) {
+    return { tone: 'warn', fact: 'never expires', meaning: 'its Redis key has no TTL, so it stays if its holder dies' };
+  }
+  if (hasNoLeader() || (!isLive() && state.failure)) {
+    return { tone: 'warn', fact: 'not known', meaning: `${left} were left of its lease in the last known state` };
+  }
+  if (holder.releasing) return { tone: 'quiet', fact: 'released', meaning: `its minimum hold ends in ${left}` };
+  if (isCutShort(holder)) return { tone: 'warn', fact: 'near its maximum hold', meaning: `it ends in ${left}` };
+  if (isTake(holder) && !hasExtended(holder)) {
+    return {
+      tone: 'quiet',
+      fact: `expires in ${left}`,
+      meaning: 'most Redis clients never renew, so this does not show whether it lives',
+    };
+  }
+  if (isOverdue(holder)) {
+    const fact = `overdue, not renewed for ${span(Math.min(silence + age, holder.ttl_ms))} of ${exactSpan(holder.ttl_ms)}`;
+    return { tone: 'bad', fact, meaning: `it ends in ${left} by itself` };
+  }
+  const unless = `it ends in ${left} by itself unless it renews`;
+  // A session does not show whether it was ever renewed. A hold does, if the renewal came after its grant.
+  if (holder.held_ms === undefined)
+    return { tone: 'quiet', fact: `opened or renewed ${span(silence + age)} ago`, meaning: unless };
+  if (silence >= holder.held_ms) return { tone: 'quiet', fact: 'not renewed yet', meaning: unless };
+  // A short lease is renewed several times between two reads.
+  const ago = span(age < holder.ttl_ms / 3 ? silence + age : silence);
+  if (silence >= RECENT_MS) return { tone: 'quiet', fact: `renewed ${ago} ago`, meaning: unless };
+  return { tone: 'good', fact: `renewed ${ago} ago`, meaning: 'it lives, though its work may hang' };
+}
+
+export function livenessLine(holder, age) {
+  const { tone, fact, meaning } = liveness(holder, age);
+  return h('p', h(`b.${tone}`, fact), `: ${meaning}`);
+}

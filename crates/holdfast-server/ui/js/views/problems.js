@@ -1,0 +1,95 @@
+// The banner: one line for each failing check, and what to do.
+
+import { Refusal } from '../api.js';
+import { foreign, h, joined, t } from '../dom.js';
+import { hasNoLeader, isUnreachable, mayRead, state } from '../state.js';
+
+const code = (text) => h('code', text);
+const next = (text) => h('p', h('b', 'What to do: '), text);
+const line = (subject, text) => h('li', h('b', subject), h('span', text));
+const silentMembers = () => state.cluster?.members.filter(({ version }) => version === null).map(({ id }) => id) ?? [];
+
+/** The checks that fail at any member, without those that the cluster's health already tells. */
+export function failingChecks() {
+  const { reports, status } = state;
+  const own = status && { id: status.cluster.node_id, warnings: status.warnings };
+  const all = own && !reports.some(({ id }) => id === own.id) ? [own, ...reports] : reports;
+  const isTold = (name, detail) =>
+    ['followers', 'redis_full', 'redis_memory'].includes(name) ||
+    (name === 'leader' && hasNoLeader()) ||
+    state.cluster?.health.reasons.includes(detail);
+  const checks = new Map();
+  for (const { id, warnings } of all) {
+    for (const { name, detail } of warnings.filter((it) => !isTold(it.name, it.detail))) {
+      if (!checks.has(name)) checks.set(name, { detail, nodes: [] });
+      checks.get(name).nodes.push(id);
+    }
+  }
+  return [...checks.values()];
+}
+
+function checkLine({ detail, nodes: [first, ...others] }) {
+  return line(`Node ${first}`, [foreign(detail), others.length > 0 && ` (also at node ${others.join(' and ')})`]);
+}
+
+/** What to do about members that do not answer, or about a missing leader. */
+function advice({ members }) {
+  const silent = silentMembers();
+  const repair = `start ${silent.map((id) => `node ${id}`).join(' and ')} again, or repair the network between the peer ports`;
+  if (!hasNoLeader()) {
+    return (
+      silent.length > 0 &&
+      next(
+        t`${repair}. If it is lost for good, run ${code(`holdfast cluster remove ${silent[0]}`)} and add a new node.`,
+      )
+    );
+  }
+  if (silent.length === 0) return next('wait a few seconds for the election. If no node wins, read their logs.');
+  const majority = Math.floor(members.filter((member) => member.voter).length / 2) + 1;
+  return next(
+    t`${repair}: a leader needs ${majority} voters. Run ${code('holdfast cluster status')} on those machines to learn whether they serve.`,
+  );
+}
+
+function leaderlessLines({ node_id: id }) {
+  return [
+    line(
+      `Node ${id}`,
+      'knows no leader, nor does any node that this browser reaches. This is the last state that it knows.',
+    ),
+    line(
+      'Holders',
+      'cannot renew here. Unless other nodes have a leader, they are stopping their work, each within its TTL, and nothing is granted.',
+    ),
+  ];
+}
+
+export function problemsView() {
+  const { cluster, failure, rights } = state;
+  if (isUnreachable()) {
+    const links = state.nodes.map((node) => h('a', { href: `${node}/ui${location.hash}` }, foreign(node)));
+    return h(
+      'div.banner.bad',
+      h('p', t`No node answers, so the console is not current. It keeps trying ${joined(links, ', ')}.`),
+      next(
+        t`run ${code('holdfast cluster status')} on a node. If that answers, check the network of this browser. If not, start the nodes.`,
+      ),
+    );
+  }
+  const lines = [
+    ...(hasNoLeader() ? leaderlessLines(cluster) : []),
+    failure instanceof Refusal && !hasNoLeader() && line('Request', foreign(failure.message)),
+    rights?.caller &&
+      !mayRead() &&
+      line(
+        'Access',
+        t`${foreign(rights.caller)} may not read any lock. Ask an administrator for ${code('read')} in the access policy.`,
+      ),
+    ...(cluster?.health.reasons ?? []).map((reason) => line('Cluster', foreign(reason))),
+    ...failingChecks().map(checkLine),
+  ].filter(Boolean);
+  return (
+    lines.length > 0 &&
+    h(`div.banner.${hasNoLeader() ? 'bad' : 'warn'}`, h('ul.checks', lines), cluster && advice(cluster))
+  );
+}

@@ -1,0 +1,125 @@
+// The Redis page: memory, keys by prefix, clients and errors. The API has no value of a key.
+
+import { foreign, h, quiet, t, tag } from '../dom.js';
+import { address, ownerLink } from '../links.js';
+import { state } from '../state.js';
+import { bytes, number, sum } from '../text.js';
+import { countColumn, meter, shortened, table, tile } from './controls.js';
+
+const STORES = new Map([
+  ['upstream', ['quiet', 'forwarding to the old Redis']],
+  ['taking_over', ['warn', 'paused for the take-over']],
+  ['cluster', ['good', 'taken over']],
+  ['handing_back', ['warn', 'paused for the hand-back']],
+]);
+
+const ERRORS = new Map(
+  Object.entries({
+    ERR: 'an unknown command, a wrong argument or a limit',
+    EXECABORT: 'a transaction was discarded',
+    LOADING: 'the node had no leader, or was shutting down',
+    NOAUTH: 'credentials were missing or had expired',
+    NOPERM: 'the caller lacked a right',
+    NOSCRIPT: 'normal: the client then sends its script',
+    OOM: 'the key space was full',
+    WRONGPASS: 'the credentials were wrong',
+    WRONGTYPE: 'the key had another type',
+  }),
+);
+
+/** How far a move from another Redis has come, if there is one. */
+export function storeTag() {
+  const [tone, words] = STORES.get(state.cluster?.redis_store) ?? [];
+  return words && tag(tone, `Redis: ${words}`);
+}
+
+const card = (title, ...content) =>
+  h('section.card', { 'aria-label': title, 'data-key': title }, h('h2', title), content);
+const keysLink = (keys, label) => h('a', { href: address({ page: 'redis', keys }) }, label);
+const totalOf = (nodes, field) => number(sum(nodes.map((node) => node[field])));
+
+function tiles({ bytes: used, totals, nodes }) {
+  const limit = Math.min(...nodes.map((node) => node.bytes_max));
+  const isShort = state.reports.some(({ warnings }) => warnings.some(({ name }) => name === 'redis_memory'));
+  const tone = isShort ? 'warn' : '';
+  return h(
+    'div.tiles',
+    tile({
+      label: 'Memory',
+      amount: bytes(used),
+      tone,
+      note: [`${Math.floor((100 * used) / limit)} % of ${bytes(limit)}`, meter(used / limit, tone)],
+    }),
+    tile({ label: 'Keys', amount: number(totals.keys), note: `${number(totals.never_expiring)} without a TTL` }),
+    tile({ label: 'Locks', amount: number(totals.taken), note: 'keys that were taken' }),
+    tile({
+      label: 'Connections',
+      amount: totalOf(nodes, 'connections'),
+      note: `at ${nodes.length} of ${state.cluster?.members.length} nodes`,
+    }),
+    tile({ label: 'Commands', amount: totalOf(nodes, 'commands'), note: 'since the nodes started' }),
+  );
+}
+
+function keysView({ totals, prefixes }) {
+  const restOf = (field) => [field, totals[field] - sum(prefixes.map((row) => row[field]))];
+  const rest = Object.fromEntries(['keys', 'taken', 'never_expiring', 'bytes'].map(restOf));
+  const rows = [...prefixes, rest].filter(({ keys }) => keys > 0).sort((a, b) => b.bytes - a.bytes);
+  const columns = [
+    {
+      title: 'Prefix',
+      cell: ({ prefix }) => (prefix ? h('span.name', keysLink(prefix, foreign(prefix))) : 'other keys'),
+    },
+    { title: 'Memory', cell: (row) => [bytes(row.bytes), meter(row.bytes / totals.bytes)] },
+    countColumn('Keys', 'keys'),
+    countColumn('Locks', 'taken'),
+    countColumn('No TTL', 'never_expiring'),
+  ];
+  return [
+    totals.prefix &&
+      h('p', t`Only the keys that start with ${h('b', foreign(totals.prefix))}. ${keysLink('', 'Show all keys')}`),
+    shortened('keys', rows, rows.length, (shown) => table(columns, shown, ({ prefix }) => prefix)) || quiet('No keys.'),
+  ];
+}
+
+function clientsView({ clients, restricted }) {
+  if (restricted) return quiet('Only a caller who may read all locks sees the clients.');
+  const columns = [
+    { title: 'Owner', cell: ({ owner }) => h('span.name', ownerLink(owner)) },
+    { title: 'Library', cell: ({ library }) => library && foreign(library) },
+    { ...countColumn('Connections', 'connections'), kind: 'span' },
+    countColumn('Blocked', 'blocked'),
+    { ...countColumn('Subscribed', 'subscribed'), kind: 'span' },
+  ];
+  return (
+    shortened('clients', clients, clients.length, (shown) => table(columns, shown, ({ owner }) => owner)) ||
+    quiet('No clients.')
+  );
+}
+
+function errorsView({ nodes }) {
+  const words = Object.keys(nodes[0].errors).filter((word) => nodes.some(({ errors }) => errors[word] > 0));
+  const columns = [
+    { title: 'Error', cell: (word) => h('b', foreign(word)) },
+    { title: 'Meaning', cell: (word) => ERRORS.get(word) },
+    ...nodes.map(({ id, errors }) => ({
+      title: `Node ${id}`,
+      kind: 'number',
+      cell: (word) => number(errors[word] ?? 0),
+    })),
+  ];
+  return words.length > 0 ? table(columns, words, (word) => word) : quiet('None.');
+}
+
+export function redisView(redis) {
+  if (redis.nodes.length === 0) {
+    return card('Redis', quiet(t`No node that answers has a Redis port. ${h('code', '--redis-listen')} opens one.`));
+  }
+  return [
+    h('p', storeTag()),
+    tiles(redis),
+    card('Keys by prefix', keysView(redis)),
+    card('Clients', clientsView(redis)),
+    card('Errors since the nodes started', errorsView(redis)),
+  ];
+}

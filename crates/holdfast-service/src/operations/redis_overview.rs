@@ -1,0 +1,46 @@
+//! The keys and the clients of the Redis ports, without any value.
+
+use holdfast_access::{Need, Right};
+use holdfast_api::latest::{KeyTotals, RedisOverview};
+use holdfast_core::{LockTable, NameRange};
+use holdfast_replica::requests::Consistency;
+
+use crate::context::RequestContext;
+use crate::error::ServiceResult;
+use crate::operation::{Operation, Scope};
+use crate::overview::Selection;
+use crate::service::Service;
+
+impl Service {
+    /// Counts the selected keys that the caller may read, and the clients and errors of all Redis ports.
+    pub async fn get_redis_overview(
+        &self,
+        context: &RequestContext,
+        selection: &Selection,
+        consistency: Consistency,
+    ) -> ServiceResult<RedisOverview> {
+        self.run(context, Operation::GetOverview, Scope::Selection(selection), || async move {
+            let read = |table: &LockTable, now| (table.scan(now), table.key_usage().bytes);
+            let (scan, bytes) = self.replica.read(consistency, read).await?;
+            let query = (self.ranges_with(context, Right::Read, selection), selection.start().to_owned());
+            let count = move |(ranges, parent): &(Vec<NameRange>, String)| scan.key_prefixes(ranges, parent);
+            let keys = self.overview.key_scans.shared(query, count).await?;
+            let (nodes, clients) = self.redis_clients.ports(&self.replica).await;
+            let restricted = !self.may(context, Need::Prefix(Right::Read, ""));
+            Ok(RedisOverview {
+                bytes,
+                totals: totals(selection.start(), keys.totals),
+                prefixes: keys.largest.iter().map(|(prefix, sums)| totals(prefix, *sums)).collect(),
+                nodes,
+                clients: if restricted { Vec::new() } else { clients },
+                restricted,
+            })
+        })
+        .await
+    }
+}
+
+fn totals(prefix: &str, sums: holdfast_core::KeyTotals) -> KeyTotals {
+    let holdfast_core::KeyTotals { keys, taken, never_expiring, bytes } = sums;
+    KeyTotals { prefix: prefix.into(), keys, taken, never_expiring, bytes }
+}

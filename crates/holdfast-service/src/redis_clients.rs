@@ -1,0 +1,232 @@
+//! What the members know of their Redis clients: who is connected, and who waits for a lock.
+//!
+//! Redis has no queue, so a node infers the waiters from their commands. Nothing of this is in the log: the members ask
+//! each other.
+
+mod pollers;
+mod sleepers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::future::ready;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use holdfast_api::latest::{RedisClients as OwnerConnections, RedisPortStatus};
+use holdfast_core::{LockName, RedisWaiter, RedisWaiters, covers_owner};
+use holdfast_replica::start::NodeReplica;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use self::pollers::Pollers;
+pub(crate) use self::pollers::RefusedTake;
+use self::sleepers::Sleepers;
+pub(crate) use self::sleepers::{Signal, Sleeping};
+use crate::metrics::RedisMetrics;
+
+/// The first byte of these questions. No other question of the Redis port begins with it.
+const TAG: u8 = 0x7f;
+const TIMEOUT: Duration = Duration::from_millis(500);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+/// The waiters of a member that does not answer are forgotten after this time.
+const FORGOTTEN_AFTER: Duration = Duration::from_secs(5);
+/// About the most bytes of one member's waiters.
+const REPORT_BYTES_MAX: usize = 512 << 10;
+const OWNERS_MAX: usize = 100;
+
+/// Lists the open connections of this node, one item for each.
+pub(crate) type ListConnections = Box<dyn Fn() -> Vec<OwnerConnections> + Send + Sync>;
+
+/// The order of the variants is the encoding: append, never insert or reorder.
+#[derive(Serialize, Deserialize)]
+enum Question {
+    /// Answered with the [`RedisWaiters`] of one lock, or of all.
+    Waiters(Option<LockName>),
+    /// Answered with a [`PortReport`].
+    Port,
+    /// The number of connections that this owner covers.
+    Connections(String),
+}
+
+/// A member's port, and its owners with the most connections.
+type PortReport = Option<(RedisPortStatus, Vec<OwnerConnections>)>;
+
+pub(crate) struct RedisClients {
+    node_id: u64,
+    metrics: Arc<RedisMetrics>,
+    pub(crate) pollers: Pollers,
+    pub(crate) sleepers: Arc<Sleepers>,
+    /// Unset without a Redis port.
+    pub(crate) list_connections: OnceLock<ListConnections>,
+    /// The last answer of each other member that has a Redis port.
+    reported: Mutex<BTreeMap<u64, (Instant, RedisWaiters)>>,
+}
+
+impl RedisClients {
+    pub(crate) fn new(node_id: u64, metrics: Arc<RedisMetrics>) -> Self {
+        Self {
+            node_id,
+            metrics,
+            pollers: Pollers::default(),
+            sleepers: Arc::default(),
+            list_connections: OnceLock::new(),
+            reported: Mutex::default(),
+        }
+    }
+
+    /// Keeps the waiters of the other members current. Never returns.
+    pub(crate) async fn follow_members(&self, replica: &NodeReplica) {
+        loop {
+            tokio::time::sleep(REFRESH_INTERVAL).await;
+            let answers = ask(replica, &Question::Waiters(None)).await;
+            let mut reported = lock(&self.reported);
+            reported.extend(answers.into_iter().map(|(node, waiters)| (node, (Instant::now(), waiters))));
+            reported.retain(|_, (at, _)| at.elapsed() < FORGOTTEN_AFTER);
+        }
+    }
+
+    /// The waiters of one lock, or of all. Those of other members are about a second old.
+    pub(crate) fn waiters(&self, only: Option<&LockName>) -> RedisWaiters {
+        let mut all = self.own_waiters(only);
+        for (at, waiters) in lock(&self.reported).values() {
+            for (name, waiters) in selected(waiters, only) {
+                let aged = |waiter: &RedisWaiter| RedisWaiter {
+                    waiting_ms: waiter.waiting_ms + ms_since(*at),
+                    ..waiter.clone()
+                };
+                all.extend(waiters.iter().map(|waiter| (name.clone(), aged(waiter))));
+            }
+        }
+        by_lock(all)
+    }
+
+    /// The waiters of one lock, as the members report them now.
+    pub(crate) async fn current_waiters(&self, replica: &NodeReplica, name: &LockName) -> RedisWaiters {
+        let mut all = self.own_waiters(Some(name));
+        for (_, waiters) in ask::<RedisWaiters>(replica, &Question::Waiters(Some(name.clone()))).await {
+            all.extend(waiters.into_values().flatten().map(|waiter| (name.clone(), waiter)));
+        }
+        by_lock(all)
+    }
+
+    /// The ports of the members that answer, and the owners with the most connections.
+    pub(crate) async fn ports(&self, replica: &NodeReplica) -> (Vec<RedisPortStatus>, Vec<OwnerConnections>) {
+        let mut reports = ask::<PortReport>(replica, &Question::Port).await;
+        reports.insert(self.node_id, self.own_port());
+        let (nodes, owners): (Vec<_>, Vec<_>) = reports.into_values().flatten().unzip();
+        (nodes, by_owner(owners.concat()))
+    }
+
+    /// The open connections that an owner covers, at the members that answer.
+    pub(crate) async fn connections_of(&self, replica: &NodeReplica, owner: &str) -> u64 {
+        let others = ask::<u64>(replica, &Question::Connections(owner.into())).await;
+        self.own_connections_of(owner) + others.values().sum::<u64>()
+    }
+
+    /// None if the question is not one of this module.
+    pub(crate) fn answer(&self, question: &[u8]) -> Option<Bytes> {
+        Some(match postcard::from_bytes(question.strip_prefix(&[TAG])?).ok()? {
+            Question::Waiters(only) => encode(&by_lock(longest(self.own_waiters(only.as_ref())))),
+            Question::Port => encode(&self.own_port()),
+            Question::Connections(owner) => encode(&self.own_connections_of(&owner)),
+        })
+    }
+
+    fn own_waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
+        let mut waiters = self.sleepers.waiters(only);
+        // A client often tries once more before it sleeps, and on another connection.
+        let sleeping: BTreeSet<_> =
+            waiters.iter().map(|(name, it)| (name.clone(), it.owner.clone())).collect();
+        waiters.extend(
+            self.pollers.waiters(only, |name, owner| sleeping.contains(&(name.clone(), owner.clone()))),
+        );
+        waiters
+    }
+
+    fn own_port(&self) -> PortReport {
+        let owners = by_owner(self.list_connections.get()?());
+        Some((self.metrics.report(self.node_id), owners))
+    }
+
+    fn own_connections_of(&self, owner: &str) -> u64 {
+        let all = self.list_connections.get().map(|list| list()).unwrap_or_default();
+        all.iter().filter(|connection| covers_owner(owner, &connection.owner)).count() as u64
+    }
+}
+
+impl fmt::Debug for RedisClients {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RedisClients").finish_non_exhaustive()
+    }
+}
+
+/// The answers that arrive in time. A member without a Redis port, or with an older program, gives none.
+async fn ask<T: DeserializeOwned>(replica: &NodeReplica, question: &Question) -> BTreeMap<u64, T> {
+    let decode = |(node, answer): (u64, Option<Bytes>)| Some((node, postcard::from_bytes(&answer?).ok()?));
+    let answers = replica.ask_peers(encode(&(TAG, question)), TIMEOUT, &BTreeSet::new());
+    answers.filter_map(|answer| ready(decode(answer))).collect().await
+}
+
+pub(crate) fn encode(message: &impl Serialize) -> Bytes {
+    postcard::to_allocvec(message).expect("these types have an encoding").into()
+}
+
+/// The longest waits that fit into a report.
+fn longest(mut waiters: Vec<(LockName, RedisWaiter)>) -> Vec<(LockName, RedisWaiter)> {
+    waiters.sort_by_key(|(_, waiter)| std::cmp::Reverse(waiter.waiting_ms));
+    let mut bytes = 0;
+    waiters.retain(|(name, waiter)| {
+        bytes += name.as_str().len() + waiter.owner.as_str().len() + size_of::<u64>();
+        bytes <= REPORT_BYTES_MAX
+    });
+    waiters
+}
+
+fn by_lock(mut waiters: Vec<(LockName, RedisWaiter)>) -> RedisWaiters {
+    waiters.sort_by_key(|(_, waiter)| std::cmp::Reverse(waiter.waiting_ms));
+    let mut locks = RedisWaiters::new();
+    for (name, waiter) in waiters {
+        locks.entry(name).or_default().push(waiter);
+    }
+    locks
+}
+
+/// Sums up connections, and keeps the owners with the most.
+fn by_owner(connections: Vec<OwnerConnections>) -> Vec<OwnerConnections> {
+    let mut owners = BTreeMap::<String, OwnerConnections>::new();
+    for part in connections {
+        let sum = owners.entry(part.owner.clone()).or_default();
+        sum.owner = part.owner;
+        sum.connections += part.connections;
+        sum.blocked += part.blocked;
+        sum.subscribed += part.subscribed;
+        if sum.library.is_empty() {
+            sum.library = part.library;
+        }
+    }
+    let mut owners: Vec<_> = owners.into_values().collect();
+    owners.sort_by_key(|owner| std::cmp::Reverse(owner.connections));
+    owners.truncate(OWNERS_MAX);
+    owners
+}
+
+fn selected<'a, V>(
+    locks: &'a BTreeMap<LockName, V>,
+    only: Option<&LockName>,
+) -> impl Iterator<Item = (&'a LockName, &'a V)> + use<'a, V> {
+    match only {
+        Some(name) => locks.range::<LockName, _>(name..=name),
+        None => locks.range::<LockName, _>(..),
+    }
+}
+
+fn ms_since(at: Instant) -> u64 {
+    at.elapsed().as_millis() as u64
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

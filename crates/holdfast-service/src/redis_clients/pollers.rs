@@ -1,0 +1,141 @@
+//! The clients of this node that repeat a refused take.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use holdfast_core::keys::Key;
+use holdfast_core::{LockName, Owner, RedisWaiter, WaitMethod};
+use tokio::time::Instant;
+
+use super::{lock, ms_since, selected};
+
+/// Two takes that are further apart are two attempts.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A poller has given up when it has been quiet for twice its last pause, and this time.
+const GRACE: Duration = Duration::from_secs(1);
+/// A client that is about to sleep makes up to so many takes.
+const TAKES_BEFORE_SLEEP: u64 = 3;
+const LOCKS_MAX: usize = 4_096;
+const ATTEMPTS_MAX: usize = 32_768;
+const ATTEMPTS_PER_LOCK_MAX: usize = 1_024;
+
+/// A take that has found its lock held.
+pub(crate) struct RefusedTake {
+    pub(crate) key: Key,
+    /// A hash of its value, if that is long enough to be random.
+    pub(crate) token: Option<u64>,
+    /// The age of the take that holds the lock, if a take does.
+    pub(crate) held_for: Option<Duration>,
+}
+
+#[derive(Default)]
+pub(crate) struct Pollers(Mutex<Table>);
+
+#[derive(Default)]
+struct Table {
+    locks: BTreeMap<LockName, HashMap<Identity, Attempt>>,
+    /// At least the number of all attempts. [`Pollers::prune`] makes it exact.
+    len: usize,
+}
+
+/// Most libraries repeat their token, on any connection of their pool. Others are known by their connection.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Identity {
+    Token(u64),
+    Connection(u64),
+}
+
+struct Attempt {
+    owner: Owner,
+    connection: u64,
+    takes: u64,
+    first_at: Instant,
+    last_at: Instant,
+    pause: Duration,
+}
+
+impl Pollers {
+    pub(crate) fn refused(&self, name: &LockName, take: &RefusedTake, owner: &Owner, connection: u64) {
+        let Table { locks, len } = &mut *lock(&self.0);
+        if locks.len() >= LOCKS_MAX && !locks.contains_key(name) {
+            return;
+        }
+        let attempts = locks.entry(name.clone()).or_default();
+        let now = Instant::now();
+        let mut repeats = |identity, pause_max| {
+            if let Some(known) = attempts.get_mut(&identity).filter(|known| now - known.last_at <= pause_max)
+            {
+                known.takes += 1;
+                known.connection = connection;
+                known.pause = now - std::mem::replace(&mut known.last_at, now);
+                return true;
+            }
+            if *len < ATTEMPTS_MAX && attempts.len() < ATTEMPTS_PER_LOCK_MAX {
+                *len += 1;
+                let owner = owner.clone();
+                attempts.insert(
+                    identity,
+                    Attempt {
+                        owner,
+                        connection,
+                        takes: 1,
+                        first_at: now,
+                        last_at: now,
+                        pause: Duration::ZERO,
+                    },
+                );
+            }
+            false
+        };
+        if take.token.is_some_and(|token| repeats(Identity::Token(token), PAUSE_MAX)) {
+            attempts.remove(&Identity::Connection(connection));
+        } else {
+            // Whoever loses one race after another, each time to a new hold, does not wait.
+            repeats(Identity::Connection(connection), take.held_for.unwrap_or(PAUSE_MAX).min(PAUSE_MAX));
+        }
+    }
+
+    /// The connection has got the lock, or has begun to sleep.
+    pub(crate) fn stop(&self, key: &Key, connection: u64) {
+        let locks = &mut lock(&self.0).locks;
+        if !locks.is_empty()
+            && let Some(attempts) = locks.get_mut(&key.display_name())
+        {
+            attempts.retain(|_, attempt| attempt.connection != connection);
+        }
+    }
+
+    pub(crate) fn prune(&self) {
+        let Table { locks, len } = &mut *lock(&self.0);
+        let now = Instant::now();
+        locks.retain(|_, attempts| {
+            attempts.retain(|_, attempt| now - attempt.last_at <= PAUSE_MAX);
+            !attempts.is_empty()
+        });
+        *len = locks.values().map(HashMap::len).sum();
+    }
+
+    /// `sleeps` says whether an owner sleeps for a lock.
+    pub(super) fn waiters(
+        &self,
+        only: Option<&LockName>,
+        sleeps: impl Fn(&LockName, &Owner) -> bool,
+    ) -> Vec<(LockName, RedisWaiter)> {
+        let mut waiters = Vec::new();
+        for (name, attempts) in selected(&lock(&self.0).locks, only) {
+            for Attempt { owner, takes, first_at, last_at, pause, .. } in attempts.values() {
+                let is_polling = *takes > 1 && last_at.elapsed() < 2 * *pause + GRACE;
+                if is_polling && (*takes > TAKES_BEFORE_SLEEP || !sleeps(name, owner)) {
+                    let waiter = RedisWaiter {
+                        owner: owner.clone(),
+                        method: WaitMethod::Polling,
+                        waiting_ms: ms_since(*first_at),
+                    };
+                    waiters.push((name.clone(), waiter));
+                }
+            }
+        }
+        waiters
+    }
+}
