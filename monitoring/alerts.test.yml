@@ -298,18 +298,39 @@ tests:
         exp_samples: [{labels: '{alertname="HoldfastWaitsLong"}', value: 1}]
   - interval: 1m # HoldfastLockHeldTooLong
     input_series:
-      - {series: 'holdfast_lock_holders{job="holdfast",instance="n1",group="jobs/"}', values: '1x120'}
-      - {series: 'holdfast_lock_endings_total{job="holdfast",instance="n1",group="jobs/",cause="released"}', values: '0x120'}
-      - {series: 'holdfast_lock_queue_length{job="holdfast",instance="n1",group="jobs/"}', values: '0x60 1x60'}
-      - {series: 'holdfast_lock_acquires_total{job="holdfast",instance="n1",group="jobs/",outcome="held"}', values: '3x120'}
-      - {series: 'holdfast_lock_holders{job="holdfast",instance="n1",group="busy/"}', values: '1x120'}
-      - {series: 'holdfast_lock_endings_total{job="holdfast",instance="n1",group="busy/",cause="released"}', values: '0+1x120'}
-      - {series: 'holdfast_lock_queue_length{job="holdfast",instance="n1",group="busy/"}', values: '1x120'}
+      - {series: 'holdfast_lock_no_progress_seconds{job="holdfast",instance="n1",group="jobs/"}', values: '0+60x20'}
+      - {series: 'holdfast_lock_endings_total{job="holdfast",instance="n1",group="jobs/",cause="released"}', values: '0+1x20'}
     promql_expr_test:
-      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 59m, exp_samples: []}
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
-        eval_time: 70m
+        eval_time: 12m
         exp_samples: [{labels: '{alertname="HoldfastLockHeldTooLong"}', value: 1}]
+  - interval: 1m # HoldfastWaitTooLong
+    input_series:
+      - {series: 'holdfast_lock_longest_wait_seconds{job="holdfast",instance="n1",group="jobs/"}', values: '0+60x20'}
+      - {series: 'holdfast_lock_no_progress_seconds{job="holdfast",instance="n1",group="jobs/"}', values: '2x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 15m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="HoldfastWaitTooLong"}', value: 1}]
+  - interval: 1m # HoldfastHoldsOverdue
+    input_series:
+      - {series: 'holdfast_lock_overdue_holds{job="holdfast",instance="n1",group="jobs/"}', values: '9x10 100x10'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 13m
+        exp_samples: [{labels: '{alertname="HoldfastHoldsOverdue"}', value: 1}]
+  - interval: 1m # HoldfastQueueLong
+    input_series:
+      - {series: 'holdfast_lock_queue_length{job="holdfast",instance="n1",group="jobs/"}', values: '0x30'}
+      - {series: 'holdfast_lock_redis_waiters{job="holdfast",instance="n1",group="jobs/"}', values: '100x10 101x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 19m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 22m
+        exp_samples: [{labels: '{alertname="HoldfastQueueLong"}', value: 1}]
   - interval: 1m # HoldfastRenewMarginsSmall
     input_series:
       - {series: 'holdfast_lock_renew_margin_ratio_bucket{job="holdfast",instance="n1",group="jobs/",le="0.2"}', values: '0+1x30 32+2x40'}
@@ -319,3 +340,37 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 55m
         exp_samples: [{labels: '{alertname="HoldfastRenewMarginsSmall"}', value: 1}]
+  - interval: 1m # HoldfastRedisFull
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="redis_full"}', values: '0x10 1x10'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="HoldfastRedisFull"}', value: 1}]
+  - interval: 1m # HoldfastRedisNearlyFull
+    input_series:
+      - {series: 'holdfast_redis_key_bytes{job="holdfast",instance="n1"}', values: '79x10 80x10'}
+      - {series: 'holdfast_redis_key_bytes_max{job="holdfast",instance="n1"}', values: '100x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 13m
+        exp_samples: [{labels: '{alertname="HoldfastRedisNearlyFull"}', value: 1}]
+  - interval: 1m # HoldfastRedisCommandsFail
+    input_series:
+      - {series: 'holdfast_redis_errors_total{job="holdfast",instance="n1",error="LOADING"}', values: '0+4x10 50+10x20'}
+      - {series: 'holdfast_redis_commands_total{job="holdfast",instance="n1",command="set"}', values: '0+100x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="HoldfastRedisCommandsFail"}', value: 1}]
+  - interval: 1m # HoldfastRedisClientsRefused
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="redis_clients"}', values: '0x10 1x10'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="HoldfastRedisClientsRefused"}', value: 1}]

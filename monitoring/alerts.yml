@@ -116,7 +116,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No node of {{ $labels.job }} serves"
-          description: "There is no leader with a majority, or no node that can serve. Leases stand still and none is lost. Bring a majority of the nodes back; GET /readyz?verbose on each tells what it lacks."
+          description: "There is no leader with a majority, or no node that can serve. Holders cannot renew, so they stop their work; no lease ends. Bring a majority of the nodes back; GET /readyz?verbose on each tells what it lacks."
           runbook: docs/operate/alerts.md#holdfastnotserving
       - alert: HoldfastTwoLeaders
         expr: sum by (job) (holdfast_is_leader) > 1
@@ -167,12 +167,12 @@ groups:
           runbook: docs/operate/alerts.md#holdfastprogramsdiffer
       - alert: HoldfastCallsFail
         expr: >-
-          sum by (job) (rate(holdfast_http_requests_total{status=~"5..",route!="/readyz"}[5m]))
-          / sum by (job) (rate(holdfast_http_requests_total{route!="/readyz"}[5m])) > 0.05
+          sum by (job, instance) (rate(holdfast_http_requests_total{status=~"5..",route!="/readyz"}[5m]))
+          / sum by (job, instance) (rate(holdfast_http_requests_total{route!="/readyz"}[5m])) > 0.05
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Calls to {{ $labels.job }} fail"
+          summary: "Calls to {{ $labels.instance }} fail"
           description: "{{ $value | humanizePercentage }} of the calls end with a 5xx. The codes say why: no_leader, unknown_outcome, no_space, internal."
           runbook: docs/operate/alerts.md#holdfastcallsfail
       - alert: HoldfastCommandsSlow
@@ -266,12 +266,12 @@ groups:
           description: "{{ $value | humanize }} holds of {{ $labels.job }} ran out within 15 minutes without a release, more than three times the rate of the last day. Look at the holders: crashed, hung, or cut off."
           runbook: docs/operate/alerts.md#holdfastlossesabovenormal
       - alert: HoldfastQueueLong
-        expr: max by (job, group) (holdfast_lock_queue_length) > 100
+        expr: max by (job, group) (holdfast_lock_queue_length + holdfast_lock_redis_waiters or holdfast_lock_queue_length) > 100
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Many wait for locks below {{ $labels.group }}"
-          description: "{{ $value | humanize }} places are taken in the queues of {{ $labels.job }}. Find who holds the lock and for how long: holdfast list --prefix, holdfast why."
+          description: "{{ $value | humanize }} clients of {{ $labels.job }} wait. holdfast list --waiting names the locks. See docs/operate/stuck-lock.md."
           runbook: docs/operate/alerts.md#holdfastqueuelong
       - alert: HoldfastWaitsLong
         # Nine of ten wait at most so long, which is twice as long as an hour ago, and long.
@@ -286,18 +286,31 @@ groups:
           description: "One in ten who get such a lock has waited {{ $value | humanizeDuration }} or more, twice as long as an hour ago. There are more who want it, or holds last longer."
           runbook: docs/operate/alerts.md#holdfastwaitslong
       - alert: HoldfastLockHeldTooLong
-        # Somebody holds a lock of the group, none has been given back for half an hour, and others want one.
-        expr: >-
-          (max by (job, group) (min_over_time(holdfast_lock_holders[30m])) > 0)
-          unless (max by (job, group) (increase(holdfast_lock_endings_total[30m])) > 0)
-          and (max by (job, group) (holdfast_lock_queue_length) > 0
-          or sum by (job, group) (increase(holdfast_lock_acquires_total{outcome="held"}[30m])) > 0)
-        for: 5m
+        # A node that does not serve has an old state.
+        expr: max by (job, group) (holdfast_lock_no_progress_seconds unless on (job, instance) holdfast_ready == 0) > 600
+        for: 1m
         labels: {severity: warning}
         annotations:
-          summary: "A lock below {{ $labels.group }} is held for long while others want it"
-          description: "For more than half an hour nobody has given such a lock back, and others want it. Find the holder (holdfast list --prefix); holdfast force-release ends a hold whose holder hangs."
-          runbook: docs/operate/alerts.md#holdfastlockheldtoolong
+          summary: "A lock below {{ $labels.group }} is stuck"
+          description: "Clients have wanted it for {{ $value | humanizeDuration }}, and none has got it. holdfast list --stuck names the lock and its holder."
+          runbook: docs/operate/stuck-lock.md
+      - alert: HoldfastWaitTooLong
+        expr: >-
+          max by (job, group) (holdfast_lock_longest_wait_seconds unless on (job, instance) holdfast_ready == 0) > 900
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A client has long waited for a lock below {{ $labels.group }}"
+          description: "For {{ $value | humanizeDuration }}. The lock is stuck, or others get it first. holdfast list --waiting names it."
+          runbook: docs/operate/stuck-lock.md
+      - alert: HoldfastHoldsOverdue
+        expr: max by (job, group) (holdfast_lock_overdue_holds unless on (job, instance) holdfast_ready == 0) >= 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Holds below {{ $labels.group }} are no longer renewed"
+          description: "{{ $value | humanize }} renewals are overdue, so a host may have died. holdfast top names it."
+          runbook: docs/operate/stuck-lock.md
       - alert: HoldfastRenewMarginsSmall
         # One in a hundred renewals comes when less than a fifth of the lease is left.
         expr: >-
@@ -309,3 +322,38 @@ groups:
           summary: "Clients renew locks below {{ $labels.group }} nearly too late"
           description: "{{ $value | humanizePercentage }} of the renewals come when less than a fifth of the lease is left. Renew after a third of the TTL, or take longer TTLs; a client that pauses this long is about to lose its lock."
           runbook: docs/operate/alerts.md#holdfastrenewmarginssmall
+
+  - name: holdfast-redis
+    rules:
+      - alert: HoldfastRedisFull
+        expr: max by (job) (holdfast_warning{about="redis_full"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The Redis key space of {{ $labels.job }} is full"
+          description: "Takes and other writes are refused with OOM. The console's Redis page shows which keys fill it. Delete them, or raise redis_max_memory."
+          runbook: docs/operate/alerts.md#holdfastredisfull
+      - alert: HoldfastRedisNearlyFull
+        expr: max by (job) (holdfast_redis_key_bytes / (holdfast_redis_key_bytes_max > 0)) >= 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Redis key space of {{ $labels.job }} fills up"
+          description: "{{ $value | humanizePercentage }} are in use, and nothing is evicted. The console's Redis page shows which keys fill it."
+          runbook: docs/operate/alerts.md#holdfastredisnearlyfull
+      - alert: HoldfastRedisCommandsFail
+        expr: >-
+          sum by (job, instance) (rate(holdfast_redis_errors_total{error=~"LOADING|NOAUTH|NOPERM|OOM|WRONGPASS"}[5m]))
+          / sum by (job, instance) (rate(holdfast_redis_commands_total[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Redis commands at {{ $labels.instance }} fail"
+          description: "{{ $value | humanizePercentage }} are refused for lack of a leader, of memory or of rights. The console's Redis page counts each error."
+          runbook: docs/operate/alerts.md#holdfastrediscommandsfail
+      - alert: HoldfastRedisClientsRefused
+        expr: holdfast_warning{about="redis_clients"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The Redis port of {{ $labels.instance }} refuses clients"
+          description: "It is at its limit of connections. The console's Redis page shows who has the most."
+          runbook: docs/operate/alerts.md#holdfastredisclientsrefused

@@ -8,6 +8,8 @@ use crate::files;
 const ALERTS: &str = "monitoring/alerts.yml";
 const RUNBOOK: &str = "docs/operate/alerts.md";
 
+const STUCK_LOCK: &str = "runbook: docs/operate/stuck-lock.md\n";
+
 /// The alerts, each with all that stands behind it.
 fn alerts(text: &str) -> Vec<(&str, &str)> {
     let parts = text.split("- alert: ").skip(1);
@@ -31,7 +33,8 @@ fn every_alert_has_a_severity_and_an_action() {
             findings.push(format!("{name} has no severity, or an unknown one"));
         }
         let runbook = format!("runbook: {RUNBOOK}#{}\n", name.to_lowercase());
-        for part in ["summary: \"", "description: \"", &runbook] {
+        let runbook = if body.contains(STUCK_LOCK) { STUCK_LOCK } else { &runbook };
+        for part in ["summary: \"", "description: \"", runbook] {
             if !body.contains(part) {
                 findings.push(format!("{name} lacks {}", part.trim()));
             }

@@ -2,10 +2,11 @@
 
 mod logs;
 mod metrics;
-mod monitoring;
+pub(crate) mod monitoring;
 pub(crate) mod overview;
-mod prometheus;
+pub(crate) mod prometheus;
 mod promql;
+mod redis_clients;
 mod terminal;
 mod top;
 mod traces;

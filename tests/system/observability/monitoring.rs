@@ -50,14 +50,20 @@ fn queries(dashboard: &Value) -> Vec<String> {
 }
 
 #[test]
-fn the_alerts_pass_their_promtool_tests() {
+fn the_alerts_pass_their_promtool_tests_beside_unrelated_traffic() {
     if !prometheus::is_installed() {
         return;
     }
     promtool(&["check", "rules", file("alerts.yml").to_str().unwrap()], "");
-    promtool(&["test", "rules", file("alerts.test.yml").to_str().unwrap()], "");
     let tests = std::fs::read_to_string(file("alerts.test.yml")).unwrap();
     let alerts = alerts();
+    let folder = tempfile::tempdir().unwrap();
+    let traffic =
+        format!("input_series:\n{}", include_str!("traffic.yml").trim_end()).replace('\n', "\n      ");
+    let busy = folder.path().join("alerts.test.yml");
+    std::fs::write(&busy, tests.replace("input_series:", &traffic)).unwrap();
+    std::fs::write(folder.path().join("alerts.yml"), &alerts).unwrap();
+    promtool(&["test", "rules", busy.to_str().unwrap()], "");
     let names = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
     let untested: Vec<_> =
         names.filter(|name| !tests.contains(&format!("alertname=\"{name}\"}}'"))).collect();
@@ -88,12 +94,13 @@ fn grafana_can_import_the_dashboard() {
     }
     let rows: Vec<_> =
         panels.iter().filter(|panel| panel["type"] == "row").map(|row| &row["title"]).collect();
-    assert_eq!(rows, ["Cluster", "Leader", "Disk", "HTTP", "Locks by group", "Process"]);
+    assert_eq!(rows, ["Cluster", "Leader", "Disk", "HTTP", "Locks by group", "Redis", "Process"]);
 }
 
 /// Produces data for every panel of the dashboard.
 async fn use_locks(cluster: &Cluster) {
     for node in cluster.ids() {
+        assert_eq!(cluster.node(node).redis().await.ask("SET key value").await, "OK");
         let client = cluster.client(node);
         let (holder, waiter) = (Attempt::at("jobs/1"), Attempt::at("jobs/1").wait_ms(60_000));
         client.acquire(&holder).await.unwrap().ok();
@@ -138,7 +145,7 @@ async fn dashboard_and_alert_queries_use_existing_metrics() {
     if !prometheus::is_installed() {
         return;
     }
-    let mut setup = Setup::nodes(3);
+    let mut setup = Setup::nodes(3).with_redis();
     setup.args = vec!["--metrics-prefixes".into(), "jobs/".into()];
     let certs = Certs::new();
     setup.args.extend(certs.args("both"));

@@ -27,11 +27,16 @@ pub(crate) fn is_installed() -> bool {
 impl Prometheus {
     /// Starts one that scrapes all nodes of a cluster and follows these rules, and waits until it answers.
     pub(crate) async fn start(cluster: &Cluster, rules: &str) -> Self {
-        let folder = TempDir::with_prefix("holdfast-prometheus-").unwrap();
         let targets: Vec<_> =
             cluster.nodes().iter().map(|node| node.addresses().client.to_string()).collect();
+        Self::scraping(&targets, "200ms", rules).await
+    }
+
+    /// The same for the nodes at these addresses.
+    pub(crate) async fn scraping(targets: &[String], interval: &str, rules: &str) -> Self {
+        let folder = TempDir::with_prefix("holdfast-prometheus-").unwrap();
         let config = format!(
-            "global: {{scrape_interval: 200ms, evaluation_interval: 200ms}}\n\
+            "global: {{scrape_interval: {interval}, evaluation_interval: {interval}}}\n\
              rule_files: [rules.yml]\n\
              scrape_configs: [{{job_name: holdfast, static_configs: [{{targets: {targets:?}}}]}}]\n"
         );

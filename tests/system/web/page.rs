@@ -1,8 +1,9 @@
-//! The web page in a real Chromium. A browser is expensive, so each test checks several things with one.
+//! The console in a real Chromium. A browser is expensive, so each test checks several things with one.
 
 mod browser;
 mod failover;
 mod hostile;
+mod on_call;
 mod questions;
 mod rights;
 mod scale;

@@ -1,0 +1,111 @@
+"""An on-call scene for the console: a healthy cluster in use, and faults on demand. The tests play it too."""
+
+import signal
+import socket
+import sys
+import threading
+import webbrowser
+from collections.abc import Callable
+from contextlib import suppress
+
+from scene_clients import Clients, in_background
+from servers import Address, Servers, eventually, free_addresses
+
+# Where the first message of a peer connection has the id of its sender: see docs/internals/peer-protocol.md.
+SENDER_ID = slice(45, 53)
+CUT_OFF_NODE = 3
+
+
+class Network:
+    """Relays the connections between the nodes, and can cut one node off."""
+
+    def __init__(self) -> None:
+        self.is_cut = threading.Event()
+
+    def relay(self, node: int, listener: socket.socket, target: Address) -> None:
+        while True:
+            in_background(self._connect, node, listener.accept()[0], target)
+
+    def _connect(self, node: int, caller: socket.socket, target: Address) -> None:
+        with suppress(OSError), caller:
+            opening = caller.recv(SENDER_ID.stop, socket.MSG_PEEK | socket.MSG_WAITALL)
+            nodes = {node, int.from_bytes(opening[SENDER_ID], "little")}
+            if self._is_open(nodes):
+                with socket.create_connection(target) as called:
+                    in_background(self._copy, called, caller, nodes)
+                    self._copy(caller, called, nodes)
+
+    def _is_open(self, nodes: set[int]) -> bool:
+        return CUT_OFF_NODE not in nodes or not self.is_cut.is_set()
+
+    def _copy(self, source: socket.socket, sink: socket.socket, nodes: set[int]) -> None:
+        with suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while (data := source.recv(65536)) and self._is_open(nodes):
+                sink.sendall(data)
+        with suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+
+class Cluster(Servers):
+    """Three nodes with a small key space."""
+
+    def start(self, program: str) -> None:
+        addresses = free_addresses(12)
+        clients, peers, relays, self.ports = (addresses[first::4] for first in range(4))
+        self.urls = [f"http://{client}" for client in clients]
+        self.network = Network()
+        for index, port in enumerate(self.ports):
+            in_background(self.network.relay, index + 1, socket.create_server(relays[index]), peers[index])
+            options = {
+                "node-id": index + 1,
+                "data-dir": f"data-{index + 1}",
+                "initial-cluster": ",".join(f"{node}={relay}" for node, relay in enumerate(relays, 1)),
+                "listen": clients[index],
+                "peer-listen": peers[index],
+                "redis-listen": port,
+                "redis-max-memory": "1MiB",
+                "heartbeat-interval": "250ms",
+                "election-timeout": "4s",
+            }
+            arguments = [f"--{name}={value}" for name, value in options.items()]
+            self.nodes[port] = self.spawn(f"node-{index + 1}", program, "serve", *arguments)
+        eventually("all nodes", lambda: all(port.ask("SET", "ready", "yes", "PX", 1) for port in self.ports))
+
+
+def play(cluster: Cluster) -> None:
+    clients = Clients(cluster.urls[0], cluster.ports[:2])
+    clients.start()
+    faults: list[tuple[str, Callable[[], None]]] = [
+        ("a holder hangs with a queue, and a python-redis-lock client leaks its lock", clients.hang),
+        ("the host worker-7 dies with 100 holds", clients.is_host_dead.set),
+        ("a cache fills the Redis key space", clients.fill_key_space),
+        (f"node {CUT_OFF_NODE} is cut off", cluster.network.is_cut.set),
+        ("node 2 dies too, which leaves no quorum", lambda: cluster.kill(cluster.ports[1])),
+    ]
+    print("All is well. Each node serves the console:", *cluster.urls)
+    if sys.stdin.isatty():
+        in_background(webbrowser.open, f"{cluster.urls[0]}/ui")
+    for description, begin in faults:
+        wait_for_enter(f"Press Enter, and {description}.")
+        begin()
+    wait_for_enter("Press Enter to end the scene.")
+
+
+def wait_for_enter(prompt: str) -> None:
+    print(prompt, flush=True)
+    if not sys.stdin.readline():
+        print("There is no more input, so the scene stays as it is. Ctrl-C ends it.", flush=True)
+        threading.Event().wait()
+
+
+def main() -> None:
+    for number in (signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, signal.default_int_handler)
+    with suppress(KeyboardInterrupt), Cluster() as cluster:
+        cluster.start(sys.argv[1])
+        play(cluster)
+
+
+if __name__ == "__main__":
+    main()

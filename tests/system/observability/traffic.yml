@@ -1,0 +1,13 @@
+# Healthy traffic that is added to each case of monitoring/alerts.test.yml. It must neither hide an alert nor cause one.
+- {series: 'holdfast_http_requests_total{job="holdfast",instance="n9",route="/v1/locks/{name}/renew",status="200",code="ok"}', values: '0+9000x180'}
+- {series: 'holdfast_redis_commands_total{job="holdfast",instance="n9",command="set"}', values: '0+9000x180'}
+- {series: 'holdfast_redis_errors_total{job="holdfast",instance="n9",error="NOSCRIPT"}', values: '0+900x180'}
+- {series: 'holdfast_log_sync_duration_seconds_bucket{job="holdfast",instance="n9",le="0.01"}', values: '0+9000x180'}
+- {series: 'holdfast_log_sync_duration_seconds_bucket{job="holdfast",instance="n9",le="+Inf"}', values: '0+9000x180'}
+- {series: 'holdfast_lock_holders{job="holdfast",instance="n9",group="jobs/"}', values: '1000x180'}
+- {series: 'holdfast_lock_endings_total{job="holdfast",instance="n9",group="jobs/",cause="released"}', values: '0+900x1600'}
+- {series: 'holdfast_lock_acquires_total{job="holdfast",instance="n9",group="jobs/",outcome="held"}', values: '0+5x180'}
+- {series: 'holdfast_lock_queue_length{job="holdfast",instance="n9",group="orders/"}', values: '20x180'}
+- {series: 'holdfast_lock_no_progress_seconds{job="holdfast",instance="n9",group="orders/"}', values: '1x180'}
+- {series: 'holdfast_lock_longest_wait_seconds{job="holdfast",instance="n9",group="orders/"}', values: '20x180'}
+- {series: 'holdfast_lock_renew_margin_ratio_count{job="holdfast",instance="n9",group="orders/"}', values: '0+9000x180'}
