@@ -7,14 +7,14 @@ use holdfast_bench::{Measurement, Placement, Plan, Target, TargetError, holdfast
 
 use crate::cluster::{Cluster, ready};
 use crate::error::RunError;
-use crate::etcd::{self, EtcdLockApi, EtcdTransactions, Members};
+use crate::etcd::{self, EtcdTransactions, Members};
 use crate::official::OfficialClient;
 use crate::options::{Programs, Setup};
 use crate::placement::select_nodes;
 use crate::redis::{Pipelined, Read, Redis, Redlock};
 use crate::system::System;
 use crate::variant::Variant;
-use crate::zookeeper::{self, Ensemble, ZookeeperNode, ZookeeperRecipe};
+use crate::zookeeper::{self, Ensemble, ZookeeperNode};
 
 /// Runs a plan once, with the client of this variant.
 pub(crate) async fn measure_variant(
@@ -35,12 +35,8 @@ pub(crate) async fn measure_variant(
         Variant::EtcdTransactions => {
             run(cluster, plan, EtcdTransactions(Members::open(urls, placement).await?)).await
         }
-        Variant::EtcdLockApi => run(cluster, plan, EtcdLockApi(Members::open(urls, placement).await?)).await,
         Variant::ZookeeperNode => {
             run(cluster, plan, ZookeeperNode(Ensemble::open(urls, placement).await?)).await
-        }
-        Variant::ZookeeperRecipe => {
-            run(cluster, plan, ZookeeperRecipe(Ensemble::open(urls, placement).await?)).await
         }
         Variant::EtcdGo => {
             let nodes = select_nodes(urls, placement, etcd::leads).await?;

@@ -1,8 +1,7 @@
-//! etcd as a target, over gRPC, with transactions or with its lock API. Each client attaches its locks to one lease,
+//! etcd as a target, over gRPC, with transactions. Each client attaches its locks to one lease,
 //! as etcd's sessions do. The lease is granted before the measurement, and a renewal is a keep-alive.
 
 mod duplex;
-mod lock_api;
 mod members;
 mod proto;
 mod queue;
@@ -11,6 +10,5 @@ mod session;
 mod status;
 mod transactions;
 
-pub(crate) use self::lock_api::EtcdLockApi;
 pub(crate) use self::members::{Members, leads};
 pub(crate) use self::transactions::EtcdTransactions;

@@ -1,6 +1,6 @@
 //! The tables of `docs/reference/performance.md`, from the file of a run.
 
-use holdfast_bench::{Placement, Report, Workload, median};
+use holdfast_bench::{Placement, Report, median};
 
 use crate::fault::Failover;
 use crate::load::Load;
@@ -9,7 +9,9 @@ use crate::record::{Cell, Line, Record};
 /// The tables of a run. Empty ones are left out.
 pub(crate) fn render(record: &Record) -> String {
     let parts = [
-        table("operations a second (p99 in ms)", &rates(record)),
+        table("operations a second (p99 in ms)", &cells(record, rate_and_p99)),
+        table("operations for a second of the servers' processor time", &cells(record, per_server_second)),
+        table("the generator's share of one core", &cells(record, |report, _| generator_share(report))),
         table("size", &record.growth),
         record.notes.join("\n\n"),
         table("ms without grants: median (worst)", &failovers(&record.failovers)),
@@ -44,7 +46,8 @@ fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     names.filter(|name| seen.insert(*name)).collect()
 }
 
-fn rates(record: &Record) -> Vec<Cell> {
+/// `text` gets a report, and how many operations each of its calls stands for.
+fn cells(record: &Record, text: fn(&Report, usize) -> String) -> Vec<Cell> {
     let mut lines: Vec<&Line> = record.lines.iter().collect();
     lines.sort_by_key(|line| line.variant);
     let row = |line: &Line| match line.placement {
@@ -52,18 +55,25 @@ fn rates(record: &Record) -> Vec<Cell> {
         Placement::Follower => format!("{}, through a follower", line.variant),
         Placement::All => format!("{}, through all nodes", line.variant),
     };
-    let rates = lines.iter().map(|line| {
+    let cell = |line: &Line| {
         let column = Load { placement: Placement::Leader, ..line.load() }.to_string();
-        Cell { row: row(line), column, text: rate_and_p99(&line.report, line.variant.locks_per_call()) }
-    });
-    let pairs = lines.iter().filter(|line| line.load() == Load::new(Workload::Pairs, 64, line.placement));
-    let cpu = pairs.map(|line| {
-        let (generator_us, servers_us) = line.report.cpu_us();
-        let locks = line.variant.locks_per_call() as f64;
-        let text = format!("{} + {}", number(servers_us / locks), number(generator_us / locks));
-        Cell { row: row(line), column: "CPU µs a pair at 64: servers + clients".into(), text }
-    });
-    rates.chain(cpu).collect()
+        Cell { row: row(line), column, text: text(&line.report, line.variant.locks_per_call()) }
+    };
+    lines.into_iter().map(cell).collect()
+}
+
+fn per_server_second(report: &Report, locks_per_call: usize) -> String {
+    let (_, servers_us) = report.cpu_us();
+    if servers_us > 0.0 { number(1e6 * locks_per_call as f64 / servers_us) } else { "unknown".into() }
+}
+
+/// A generator that fills its one thread limits the rate.
+fn generator_share(report: &Report) -> String {
+    const LIMITING_PERCENT: f64 = 80.0;
+    let (generator_us, _) = report.cpu_us();
+    let percent = generator_us * report.per_second() / 1e4;
+    let remark = if percent >= LIMITING_PERCENT { ": the rate is a lower bound" } else { "" };
+    format!("{percent:.0} %{remark}")
 }
 
 pub(crate) fn rate_and_p99(report: &Report, locks_per_call: usize) -> String {

@@ -1,6 +1,6 @@
 //! Redis' protocol as a target: Holdfast's port, one server whose writes are synced, or three masters in memory with Redlock.
 //!
-//! A lock is a key that is set if it is absent, with a random value and an expiry. Nobody can wait for one: clients try
+//! A lock is a key that is set if it is absent, with a value of its holder and an expiry. Nobody can wait for one: clients try
 //! again after a while, as the common libraries do.
 
 mod master;

@@ -23,10 +23,8 @@ pub(crate) enum Variant {
     Link50ms,
     Fsync10ms,
     EtcdTransactions,
-    EtcdLockApi,
     EtcdGo,
     ZookeeperNode,
-    ZookeeperRecipe,
     ZookeeperCurator,
     Redis,
     RedisPipelined,
@@ -35,9 +33,8 @@ pub(crate) enum Variant {
 
 impl Variant {
     /// In the order of a round.
-    pub(crate) const ALL: [Self; 18] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::ZookeeperNode,
-        Self::ZookeeperRecipe,
         Self::ZookeeperCurator,
         Self::Redlock,
         Self::HoldfastRedis,
@@ -50,7 +47,6 @@ impl Variant {
         Self::Link50ms,
         Self::Fsync10ms,
         Self::EtcdTransactions,
-        Self::EtcdLockApi,
         Self::EtcdGo,
         Self::Redis,
         Self::RedisPipelined,
@@ -67,8 +63,8 @@ impl Variant {
             Self::Link10ms => System::Link10ms,
             Self::Link50ms => System::Link50ms,
             Self::Fsync10ms => System::Fsync10ms,
-            Self::EtcdTransactions | Self::EtcdLockApi | Self::EtcdGo => System::Etcd,
-            Self::ZookeeperNode | Self::ZookeeperRecipe | Self::ZookeeperCurator => System::Zookeeper,
+            Self::EtcdTransactions | Self::EtcdGo => System::Etcd,
+            Self::ZookeeperNode | Self::ZookeeperCurator => System::Zookeeper,
             Self::Redis | Self::RedisPipelined => System::Redis,
             Self::Redlock => System::Redlock,
         }
@@ -80,12 +76,11 @@ impl Variant {
         let loads = match self {
             Self::Holdfast => "pairs,pairs:256,single,hot,renew,reads",
             Self::EtcdTransactions => "pairs,pairs:256,single,hot,renew",
-            Self::EtcdLockApi => "pairs,pairs:256,single,hot",
             Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => "pairs,single,hot,renew",
             Self::HoldfastTls => "pairs,hot,renew",
-            // All waiters of a bare node wake at every release, so `hot` is measured with the recipe.
+            // All waiters of a bare node wake at every release, so `hot` is measured with Curator.
             Self::ZookeeperNode => "pairs,pairs:256,single,renew",
-            Self::EtcdGo | Self::ZookeeperRecipe | Self::ZookeeperCurator => "pairs,hot",
+            Self::EtcdGo | Self::ZookeeperCurator => "pairs,hot",
             Self::Redlock => "pairs,pairs:256,single",
             Self::HoldfastRedis => "pairs,pairs:256,single,renew,reads",
             Self::HoldfastRedisRefused => "reads",
@@ -115,7 +110,7 @@ impl Variant {
 
     /// Only Holdfast is measured through a follower.
     pub(crate) fn supports(self, load: Load) -> bool {
-        use Workload::{Hot, Mix, Pairs, Reads, Renew, Single};
+        use Workload::{Hot, Mix, Pairs, Reads, Single};
         if load.placement == Placement::Follower {
             return self == Self::Holdfast;
         }
@@ -131,11 +126,7 @@ impl Variant {
             | Self::Redis => true,
             Self::HoldfastRedisRefused => load.workload == Reads,
             Self::RedisPipelined | Self::HoldfastRedisPipelined => load.workload != Hot,
-            // Renewals and reads are the same calls as with transactions.
-            Self::EtcdLockApi => !matches!(load.workload, Renew | Reads),
             Self::ZookeeperNode => load.workload != Mix,
-            // A renewal is the same call as with the bare node.
-            Self::ZookeeperRecipe => !matches!(load.workload, Renew | Mix),
             Self::EtcdGo | Self::ZookeeperCurator => {
                 load.placement == Placement::Leader && matches!(load.workload, Single | Pairs | Hot)
             }
@@ -150,9 +141,7 @@ impl fmt::Display for Variant {
             Self::Holdfast => "Holdfast",
             Self::HoldfastTls => "Holdfast with TLS",
             Self::EtcdTransactions => "etcd, transactions",
-            Self::EtcdLockApi => "etcd, lock API",
             Self::ZookeeperNode => "ZooKeeper, bare node",
-            Self::ZookeeperRecipe => "ZooKeeper, lock recipe",
             Self::EtcdGo => "etcd, Go client",
             Self::ZookeeperCurator => "ZooKeeper, Curator",
             Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => self.system().title(),
@@ -161,7 +150,7 @@ impl fmt::Display for Variant {
             Self::HoldfastRedisPipelined => "Holdfast, Redis port, pipelines of 16",
             Self::RedisPipelined => "Redis, synced, pipelines of 16",
             Self::Redis => "Redis, synced",
-            Self::Redlock => "Redlock",
+            Self::Redlock => "Redlock, a lower bound",
         })
     }
 }

@@ -60,6 +60,7 @@ fn the_redis_port_is_measured_and_drawn() {
     let files = ["--folder", text(folder.path()), "--save", text(&file)];
     let table = succeeds(&[&["run", "--peers=holdfast-redis", &holdfast()], &options[..], &files].concat());
     assert!(table.contains("refused takes") && table.contains("pipelines of 16"), "{table}");
+    assert!(table.contains("servers' processor time") && table.contains("the generator's share"), "{table}");
     assert!(!table.contains("failed"), "{table}");
     let chart = succeeds(&["chart", text(&file)]);
     assert!(chart.contains(">Holdfast, Redis port</text>") && !chart.contains("pipelines"), "{chart}");

@@ -52,29 +52,6 @@ pub(crate) struct LeaseKeepAliveResponse {
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct LockRequest {
-    #[prost(bytes = "vec", tag = "1")]
-    pub(crate) name: Vec<u8>,
-    #[prost(int64, tag = "2")]
-    pub(crate) lease: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct LockResponse {
-    #[prost(bytes = "vec", tag = "2")]
-    pub(crate) key: Vec<u8>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct UnlockRequest {
-    #[prost(bytes = "vec", tag = "1")]
-    pub(crate) key: Vec<u8>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(crate) struct UnlockResponse {}
-
-#[derive(Clone, PartialEq, Message)]
 pub(crate) struct KeyValue {
     #[prost(bytes = "vec", tag = "1")]
     pub(crate) key: Vec<u8>,

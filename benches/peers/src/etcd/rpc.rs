@@ -10,9 +10,8 @@ use tonic_prost::ProstCodec;
 
 use super::duplex::Duplex;
 use super::proto::{
-    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LockRequest,
-    LockResponse, RangeRequest, RangeResponse, StatusRequest, StatusResponse, TxnRequest, TxnResponse,
-    UnlockRequest, UnlockResponse, WatchRequest, WatchResponse,
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, RangeRequest,
+    RangeResponse, StatusRequest, StatusResponse, TxnRequest, TxnResponse, WatchRequest, WatchResponse,
 };
 use super::status::refused;
 
@@ -64,14 +63,6 @@ impl Rpc {
         first: WatchRequest,
     ) -> Result<Duplex<WatchRequest, WatchResponse>, TargetError> {
         self.duplex("/etcdserverpb.Watch/Watch", first).await
-    }
-
-    pub(crate) async fn lock(&self, request: LockRequest) -> Result<LockResponse, TargetError> {
-        self.unary("/v3lockpb.Lock/Lock", request).await
-    }
-
-    pub(crate) async fn unlock(&self, request: UnlockRequest) -> Result<UnlockResponse, TargetError> {
-        self.unary("/v3lockpb.Lock/Unlock", request).await
     }
 
     async fn unary<Q, A>(&self, path: &'static str, request: Q) -> Result<A, TargetError>

@@ -1,14 +1,15 @@
-//! The lock commands on one Redis server.
+//! The lock commands on one Redis server, over a connection that is as lean as the one for HTTP: no task, channel or timer.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bytes::BytesMut;
 use holdfast_bench::TargetError;
-use redis::aio::MultiplexedConnection;
-use redis::io::tcp::TcpSettings;
-use redis::{AsyncConnectionConfig, Client, Cmd, IntoConnectionInfo, RedisError, Value};
+use holdfast_redis::{REPLY_BYTES_MAX, Reply, ReplyParser};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 
-/// A sync can exceed the library's default of 500 ms.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_BYTES: usize = 1_024;
 
 const EXTEND: &str = "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('pexpire', KEYS[1], ARGV[2]) else return 0 end";
 const REMOVE: &str =
@@ -28,9 +29,14 @@ pub(super) enum Request {
 }
 
 /// One connection to one server.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Master {
-    connection: MultiplexedConnection,
+    stream: TcpStream,
+    outgoing: Vec<u8>,
+    incoming: BytesMut,
+    parser: ReplyParser,
+    /// The replies that are not read yet. A call that was dropped leaves some.
+    unread: usize,
     /// The hashes of the scripts.
     extend: String,
     remove: String,
@@ -39,17 +45,22 @@ pub(super) struct Master {
 impl Master {
     pub(super) async fn connect(url: &str) -> Result<Self, TargetError> {
         let unreachable =
-            |error: RedisError| TargetError::Unreachable { address: url.into(), why: error.to_string() };
-        let info = url.into_connection_info().map_err(unreachable)?;
-        let info = info.set_tcp_settings(TcpSettings::default().set_nodelay(true));
-        let client = Client::open(info).map_err(unreachable)?;
-        let config = AsyncConnectionConfig::new().set_response_timeout(Some(RESPONSE_TIMEOUT));
-        let mut connection =
-            client.get_multiplexed_async_connection_with_config(&config).await.map_err(unreachable)?;
-        let mut load = redis::pipe();
-        load.cmd("SCRIPT").arg(&["LOAD", EXTEND]).cmd("SCRIPT").arg(&["LOAD", REMOVE]);
-        let (extend, remove) = load.query_async(&mut connection).await.map_err(failed)?;
-        Ok(Self { connection, extend, remove })
+            |error: std::io::Error| TargetError::Unreachable { address: url.into(), why: error.to_string() };
+        let address = url.trim_start_matches("redis://").trim_end_matches('/');
+        let stream = TcpStream::connect(address).await.map_err(unreachable)?;
+        stream.set_nodelay(true).map_err(unreachable)?;
+        let mut master = Self {
+            stream,
+            outgoing: Vec::new(),
+            incoming: BytesMut::new(),
+            parser: ReplyParser::default(),
+            unread: 0,
+            extend: String::new(),
+            remove: String::new(),
+        };
+        master.extend = master.load(EXTEND).await?;
+        master.remove = master.load(REMOVE).await?;
+        Ok(master)
     }
 
     /// Returns whether the command's condition held.
@@ -60,61 +71,99 @@ impl Master {
         value: &str,
         ttl: Duration,
     ) -> Result<bool, TargetError> {
-        let answer = self.command(request, name, value, ttl).query_async(&mut self.connection).await;
-        Ok(succeeded(request, &answer.map_err(failed)?, value))
+        self.send_pipeline(request, &[name], value, ttl).await
     }
 
     /// Sends the command for all names in one write. Returns whether all conditions held.
     pub(super) async fn send_pipeline(
         &mut self,
         request: Request,
-        names: &[String],
+        names: &[impl AsRef<str>],
         value: &str,
         ttl: Duration,
     ) -> Result<bool, TargetError> {
-        let mut pipeline = redis::pipe();
-        for name in names {
-            pipeline.add_command(self.command(request, name, value, ttl));
+        while self.unread > 0 {
+            self.reply().await?;
         }
-        let answers: Vec<Value> = pipeline.query_async(&mut self.connection).await.map_err(failed)?;
-        Ok(answers.iter().all(|answer| succeeded(request, answer, value)))
+        let mut digits = itoa::Buffer::new();
+        let ttl_ms = digits.format(ttl.as_millis());
+        for name in names {
+            let name = name.as_ref();
+            let parts: &[&str] = match request {
+                Request::SetIfAbsent => &["SET", name, value, "NX", "PX", ttl_ms],
+                Request::Extend => &["EVALSHA", &self.extend, "1", name, value, ttl_ms],
+                Request::Remove => &["EVALSHA", &self.remove, "1", name, value],
+                Request::IsHeld => &["GET", name],
+            };
+            encode(parts, &mut self.outgoing);
+        }
+        self.flush(names.len()).await?;
+        let mut have_all_held = true;
+        while self.unread > 0 {
+            have_all_held &= succeeded(request, &self.reply().await?, value);
+        }
+        Ok(have_all_held)
     }
 
-    fn command(&self, request: Request, name: &str, value: &str, ttl: Duration) -> Cmd {
-        let mut command = Cmd::new();
-        match request {
-            Request::SetIfAbsent => command.arg(&["SET", name, value, "NX", "PX"]).arg(millis(ttl)),
-            Request::Extend => command.arg(&["EVALSHA", &self.extend, "1", name, value]).arg(millis(ttl)),
-            Request::Remove => command.arg(&["EVALSHA", &self.remove, "1", name, value]),
-            Request::IsHeld => command.arg(&["GET", name]),
-        };
-        command
+    async fn load(&mut self, script: &str) -> Result<String, TargetError> {
+        encode(&["SCRIPT", "LOAD", script], &mut self.outgoing);
+        self.flush(1).await?;
+        let reply = self.reply().await?;
+        Ok(String::from_utf8_lossy(reply.as_bytes().ok_or_else(|| broken("the script got no hash"))?).into())
+    }
+
+    async fn flush(&mut self, commands: usize) -> Result<(), TargetError> {
+        self.unread += commands;
+        let written = self.stream.write_all(&self.outgoing).await;
+        self.outgoing.clear();
+        written.map_err(broken)
+    }
+
+    async fn reply(&mut self) -> Result<Reply, TargetError> {
+        loop {
+            if let Some(reply) = self.parser.parse(&mut self.incoming, REPLY_BYTES_MAX).map_err(broken)? {
+                self.unread -= 1;
+                return match reply {
+                    Reply::Error(error) => {
+                        Err(TargetError::Refused(String::from_utf8_lossy(&error.line).into()))
+                    }
+                    reply => Ok(reply),
+                };
+            }
+            self.incoming.reserve(READ_BYTES);
+            if self.stream.read_buf(&mut self.incoming).await.map_err(broken)? == 0 {
+                return Err(broken("the server closed the connection"));
+            }
+        }
     }
 }
 
-fn succeeded(request: Request, answer: &Value, value: &str) -> bool {
+fn encode(parts: &[&str], out: &mut Vec<u8>) {
+    let mut digits = itoa::Buffer::new();
+    for piece in ["*", digits.format(parts.len()), "\r\n"] {
+        out.extend_from_slice(piece.as_bytes());
+    }
+    for part in parts {
+        for piece in ["$", digits.format(part.len()), "\r\n", part, "\r\n"] {
+            out.extend_from_slice(piece.as_bytes());
+        }
+    }
+}
+
+fn succeeded(request: Request, reply: &Reply, value: &str) -> bool {
     match request {
-        Request::SetIfAbsent => *answer == Value::Okay,
-        Request::Extend | Request::Remove => *answer == Value::Int(1),
-        Request::IsHeld => matches!(answer, Value::BulkString(found) if found == value.as_bytes()),
+        Request::SetIfAbsent => *reply == Reply::OK,
+        Request::Extend | Request::Remove => *reply == Reply::Integer(1),
+        Request::IsHeld => reply.as_bytes().is_some_and(|found| found == value),
     }
 }
 
-/// A random value that identifies one holder.
+/// Identifies one holder. It is counted, like the tokens for HTTP.
 pub(super) fn value() -> String {
-    let mut random = [0; 16];
-    getrandom::fill(&mut random).expect("the system gives random numbers");
-    format!("{:032x}", u128::from_ne_bytes(random))
+    static COUNT: AtomicU64 = AtomicU64::new(0);
+    format!("{:032x}", COUNT.fetch_add(1, Ordering::Relaxed))
 }
 
-fn millis(span: Duration) -> u64 {
-    u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn failed(error: RedisError) -> TargetError {
-    if error.is_io_error() || error.is_timeout() {
-        TargetError::Broken(error.to_string())
-    } else {
-        TargetError::Refused(error.to_string())
-    }
+fn broken(why: impl ToString) -> TargetError {
+    TargetError::Broken(why.to_string())
 }
