@@ -47,7 +47,7 @@ def test_all_types_and_databases_move_both_ways_and_the_cache_stays(move, old_fl
 
     assert new.incr("lock:fence") == 42
     new.srem("lock:set", "a")
-    new.set("new:lock", "token")
+    new.set("new:lock", "token", pxat=2**63 - 1)
     assert move.ports[2].ask("DEL", "lock:string") == 1
     assert content(old) == before
     after = content(new)
@@ -67,7 +67,7 @@ def test_blocked_and_subscribed_clients_keep_their_connections_and_miss_nothing(
     subscriber.subscribe("released")
     assert subscriber.get_message(timeout=60)["type"] == "subscribe"
     for switch in (move.status, move.take_over, move.hand_back, move.take_over):
-        popped = threads.submit(waiter.blpop, "lock-signal:job", 0)
+        popped = threads.submit(eventually, "the signal", lambda: waiter.blpop("lock-signal:job", 0))
         eventually("the blocked client", lambda: move.ports[0].ask("INFO")["blocked_clients"])
         switched = threads.submit(switch)
         number = 0
@@ -94,10 +94,22 @@ def test_a_script_stays_loaded_and_a_watch_guards_across_a_switch(move):
                 transaction.delete("lock:count").execute()
 
 
+def test_a_watch_does_not_outlast_a_take_over_and_its_hand_back(move):
+    with move.start().client(move.ports[0]).pipeline() as transaction:
+        transaction.watch("lock:job")
+        move.take_over()
+        move.hand_back()
+        transaction.multi()
+        with pytest.raises(redis.WatchError):
+            transaction.delete("lock:job").execute()
+
+
 def test_commands_that_would_harm_the_old_redis_are_not_forwarded(move):
     client = move.start(old_flags=[]).client(move.ports[0])
     client.set("lock:job", "token")
-    scripts = [("EVAL", text, 0) for text in ("redis.call('flushall')", "while true do end")]
+    scripts = [
+        ("EVAL", text, 0) for text in ("redis.call('flushall')", "redis.call('flush' .. 'all')", "while true do end")
+    ]
     for command in [("FLUSHALL",), ("SHUTDOWN",), ("SWAPDB", 0, 1), ("CONFIG", "SET", "maxmemory", 1), *scripts]:
         with pytest.raises(redis.RedisError):
             client.execute_command(*command)
@@ -109,7 +121,7 @@ def test_a_user_a_password_and_tls_work_and_the_password_is_stored_nowhere(move,
     for command in (["ca"], ["node", "old", "--host", host]):
         subprocess.run([BINARY, "certs", *command], cwd=tmp_path, check=True)
     tls = ["--tls-cert-file", tmp_path / "old/tls.crt", "--tls-key-file", tmp_path / "old/tls.key"]
-    users = "--user default off --user mover on >open-sesame ~* &* +@all -@admin".split()
+    users = "--user default off --user mover on >open-sesame ~* &* +@all -@admin +client|tracking".split()
     move.old.start(OLD_REDIS, "--port", 0, "--tls-port", port, "--tls-auth-clients", "no", *tls, *users)
     (tmp_path / "password").write_text("open-sesame-not")
     files = f"--redis-upstream-password-file={tmp_path}/password", f"--redis-upstream-ca-file={tmp_path}/old/ca.crt"
@@ -137,8 +149,12 @@ def test_a_forgotten_instance_is_found_and_keeps_its_fences_in_a_hand_back(move,
     leader = move.leader_index()
     assert move.metric(leader, "holdfast_redis_upstream_stray_writes_total") > 0
     assert move.metric(leader, 'holdfast_warning{about="redis_stray_writes"}') == 1
+    stored = ["grep", "-rq", "lock:fence", move.folder / f"data-{move.ports[leader - 1].port}"]
+    eventually("the name in a follower's log", lambda: subprocess.run(stored).returncode == 0)
     move.ports[0].ask("INCR", "lock:fence")
     fence = old.incr("lock:fence")
+    move.restart([move.ports[leader]], move.flag)
+    move.wait_until_served()
     move.hand_back()
     assert old.incr("lock:fence") == fence + 1
     assert move.status()["problems"] == []

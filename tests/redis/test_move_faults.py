@@ -1,6 +1,7 @@
 """Real workers go through deploy, take-over and hand-back, while nodes and the old Redis fail."""
 
 import signal
+from contextlib import suppress
 
 import pytest
 import redis
@@ -130,6 +131,23 @@ def test_a_pause_ends_by_itself_and_its_frozen_node_overwrites_nothing_later(mov
     first_try.result()
     eventually("the end of the first try", lambda: move.status(via=[0])["progress"] is None)
     assert set(move.ports[0].ask("MGET", *counters)) == {"1"}
+
+
+def test_a_waiter_looks_again_if_its_node_has_slept_through_a_switch_and_the_signal(move, threads):
+    move.start()
+    for switch in (move.take_over, move.hand_back):
+        leader = move.leader_index()
+        sleeper, awake = move.ports[leader - 1], move.ports[leader]
+        popped = threads.submit(move.client(sleeper).blpop, "lock-signal:job", 0)
+        eventually("the blocked client", lambda at=sleeper: at.ask("INFO")["blocked_clients"])
+        move.freeze(sleeper)
+        switch(via=[leader])
+        move.client(awake).pipeline().lpush("lock-signal:job", 1).expire("lock-signal:job", 1).execute()
+        eventually("the end of the signal", lambda at=awake: not at.ask("EXISTS", "lock-signal:job"))
+        move.signal(sleeper, signal.SIGCONT)
+        with suppress(redis.BusyLoadingError):  # The node may notice first that it has not heard of a leader.
+            assert popped.result(60) is None
+        move.wait_until_served()
 
 
 def test_a_dead_redis_stops_a_switch_and_its_restart_is_followed(move):

@@ -19,6 +19,7 @@ def test_what_has_passed_through_stops_the_take_over_until_it_is_forgotten(move)
         (("EVAL", IN_A_BRANCH, 1, "lock:a"), "SETBIT in a script"),
         (("EVAL", "local name = 'strlen' redis.call(name, KEYS[1])", 1, "lock:a"), "STRLEN in a script"),
         (("EVAL", f"return #'{'x' * 20_000}'", 0), "the limit is 16384"),
+        (("EVAL", "local b = bit return b.band(1, 1)", 0), "fails at the port"),
         (("DEL", "lock:" + "x" * 600), "512 bytes"),
     ]:
         move.ports[2].ask(*command)
@@ -54,6 +55,15 @@ def test_one_worker_with_the_old_address_stops_the_take_over_although_the_others
         assert 'without passing through a node: "lock:invoices' in move.refusal("--dry-run", "--observe=4s")
         workers.deploy(0, move.ports[2])
         move.take_over("--observe=1s")
+
+
+def test_a_lock_that_is_too_short_to_be_seen_stops_the_take_over(move, threads):
+    clients = [move.start().client(move.ports[0]), *[move.client(move.old.address)] * 9]
+    refusal = threads.submit(move.refusal, "--dry-run")
+    while not refusal.done():
+        for client in clients:
+            client.pipeline().set("lock:job", "token").delete("lock:job").execute()
+    assert "without passing through" in refusal.result()
 
 
 def test_a_node_with_another_redis_or_none_serves_nothing(move, keep):

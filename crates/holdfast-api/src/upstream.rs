@@ -27,6 +27,8 @@ pub enum RedisStore {
     Cluster,
     /// Nobody, while the keys are copied to the old Redis.
     HandingBack,
+    /// Nobody at the nodes that were given an old Redis, until most nodes reach it.
+    Undecided,
 }
 
 impl From<Phase> for RedisStore {

@@ -101,8 +101,12 @@ fn every_transition() -> impl Iterator<Item = Op> {
     ];
     let change =
         |(replaces, transition)| Op::ChangeUpstream(Box::new(UpstreamChange { replaces, id: 9, transition }));
-    let traffic =
-        Traffic { generation: 1, names: ["lock:a".into()].into(), unsupported: ["XADD".into()].into() };
+    let traffic = Traffic {
+        generation: 1,
+        names: ["lock:a".into()].into(),
+        unsupported: ["XADD".into()].into(),
+        strays: [(1, "lock:b".into())].into(),
+    };
     (0..).zip(transitions).map(change).chain([Op::NoteTraffic(Box::new(traffic))])
 }
 

@@ -121,11 +121,17 @@ async fn the_keys_of_version_3_work_at_every_step_of_an_upgrade() {
                 "RPUSH list a b".into(),
                 "LREM list 1 a".into(),
                 "PUBLISH channel m".into(),
-                "PUBSUB NUMSUB channel".into(),
                 "TIME".into(),
             ];
             let replies = node.redis().await.pipeline(&writes).await;
             assert!(!replies.to_string().contains('-'), "{name}: {replies}");
+            // An old program cannot be asked for its subscribers, and a count without them would be wrong.
+            let is_upgraded = node.id() < id;
+            node.redis().await.ask("PUBSUB NUMSUB channel").await.has(if is_upgraded {
+                "-LOADING"
+            } else {
+                "[channel, 0]"
+            });
         }
         cluster.equal_digests(&cluster.ids()).await;
         restart(cluster.node(id), &holdfast()).await;

@@ -41,7 +41,11 @@ impl LockTable {
         if self.upstream().revision == change.replaces
             && let Some(phase) = self.make_transition(&change.transition)
         {
+            let now = self.now;
             let state = self.upstream_mut();
+            if state.phase != phase {
+                state.switched_at = now;
+            }
             state.phase = phase;
             state.revision += 1;
             state.last_change = change.id;
@@ -74,6 +78,7 @@ impl LockTable {
             }
             (Transition::TakeOver, Phase::TakingOver) => {
                 self.upstream_mut().tenure += 1;
+                self.upstream_mut().traffic.strays.clear();
                 Some(Phase::TakenOver)
             }
             (Transition::HandBack(server), _) if phase.is_local() => {
@@ -92,7 +97,9 @@ impl LockTable {
             }
             (Transition::Forget, _) if !phase.is_paused() => {
                 let traffic = &mut self.upstream_mut().traffic;
-                *traffic = Traffic { generation: traffic.generation + 1, ..Traffic::default() };
+                traffic.generation += 1;
+                traffic.names.clear();
+                traffic.unsupported.clear();
                 Some(phase)
             }
             _ => None,
@@ -101,6 +108,7 @@ impl LockTable {
 
     pub(crate) fn note_traffic(&mut self, more: &Traffic) -> Outcome {
         let traffic = &mut self.upstream_mut().traffic;
+        add_up_to(&mut traffic.strays, &more.strays, TRAFFIC_NAMES_MAX);
         if traffic.generation == more.generation {
             add_up_to(&mut traffic.names, &more.names, TRAFFIC_NAMES_MAX);
             add_up_to(&mut traffic.unsupported, &more.unsupported, UNSUPPORTED_MAX);

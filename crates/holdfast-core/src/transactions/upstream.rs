@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use crate::time::units::ClusterTime;
 use crate::transactions::key::Blob;
 use crate::transactions::transaction::Step;
 
-/// [`Traffic`] has at most so many names, and so many unsupported features.
+/// [`Traffic`] has at most so many names, and as many strays.
 pub const TRAFFIC_NAMES_MAX: usize = 4_096;
-/// See [`TRAFFIC_NAMES_MAX`].
+/// It has at most so many unsupported features.
 pub const UNSUPPORTED_MAX: usize = 64;
 
 /// The replicated state of a move.
@@ -23,6 +24,8 @@ pub struct UpstreamState {
     pub phase: Phase,
     /// Counts the changes of the store. An answer of the upstream is valid only within the tenure of its command.
     pub tenure: u64,
+    /// When the phase has last changed.
+    pub switched_at: ClusterTime,
     /// The upstream.
     pub server: Server,
     /// The keys of the last take-over.
@@ -74,7 +77,7 @@ pub struct Server {
     pub addresses: BTreeSet<String>,
 }
 
-/// What a take-over has to know about the forwarded commands.
+/// What a switch has to know about the clients' commands.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
     /// Counts how often it was emptied.
@@ -83,6 +86,8 @@ pub struct Traffic {
     pub names: BTreeSet<Blob>,
     /// Descriptions of the commands and sizes that the port lacks.
     pub unsupported: BTreeSet<String>,
+    /// The database and the name of each key that was written at the upstream since the last take-over.
+    pub strays: BTreeSet<(u32, Blob)>,
 }
 
 /// A transition, on the condition that no other has come first.
@@ -124,7 +129,7 @@ pub enum Transition {
     Abort,
     /// Delete some of the keys that a hand-back or an aborted take-over has left.
     DropKeys,
-    /// Empty the [`Traffic`].
+    /// Empty the [`Traffic`], except for its strays.
     Forget,
 }
 

@@ -11,5 +11,5 @@ pub use self::connect::UpstreamConfig;
 pub(super) use self::link::{Command, Fault, Identity, Link, command};
 pub(super) use self::patterns::{Patterns, name_some};
 pub(super) use self::reading::{Content, Digest, RemoteKey, digests_command, parse_digests};
-pub(super) use self::watcher::{Watcher, Write};
+pub(super) use self::watcher::{Evidence, Watcher, Write};
 pub(super) use self::writing::Writer;

@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand};
 use holdfast_api::latest::{
-    HandBackRequest, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest, Validate,
+    ErrorCode, HandBackRequest, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest, Validate,
 };
 use holdfast_client::{Answer, CallError, Client};
 
-use crate::api::{ClientArgs, OutputArgs, answer, client};
+use crate::api::{self, ClientArgs, OutputArgs, answer, client};
 use crate::output::exit::{Failure, UNREACHABLE, note};
 use crate::output::{duration, print};
 use crate::process::runtime;
@@ -97,7 +97,13 @@ fn switch(
             failure = show_progress(&client, args.client.timeout) => Err(failure),
         }
     })?;
-    answer(std::future::ready(result), &args.output, text)
+    api::call(std::future::ready(result), &args.output, text)?.map_err(|error| match &error {
+        // After the advice, the code would read like a warning against it.
+        CallError::Refused(refusal) if refusal.latest_code() == Some(ErrorCode::Unsafe) => {
+            Failure::other(refusal.detail.clone())
+        }
+        _ => Failure::of_call(&error),
+    })
 }
 
 /// Resolves when no node has worked on the switch for `timeout`.

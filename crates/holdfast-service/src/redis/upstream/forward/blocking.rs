@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use holdfast_redis::{Access, REPLY_BYTES_MAX, Reply, UNKNOWN_COMMAND, blocking_timeout, lookup};
+use holdfast_replica::requests::Consistency;
 use holdfast_replica::runtime::CALL_TIMEOUT;
 use tokio::time::{Instant, sleep};
 
@@ -22,6 +23,8 @@ const OTHER_BLOCKING: [&str; 7] =
     ["blmove", "blmpop", "bzpopmin", "bzpopmax", "bzmpop", "xread", "xreadgroup"];
 /// How often a waiter's node and rights are checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The signals of python-redis-lock last for a second.
+const LATE_MS: u64 = 700;
 /// A timeout of 0 would mean for ever, and Redis 6 rounds a millisecond down to that.
 const TIMEOUT_MIN: Duration = Duration::from_millis(10);
 
@@ -41,11 +44,12 @@ impl Router<'_> {
         stop: impl Future<Output = ()>,
     ) -> Result<Reply, Reply> {
         let timeout = if Self::blocks_at_upstream(request) { None } else { blocking_timeout(&request.args)? };
-        let ends = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
+        let mut ends = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let mut request = request.clone();
         let mut stop = pin!(stop.fuse());
+        let mut pass = self.upstream.pass(caller).await?;
         loop {
-            let reply = match self.upstream.pass(caller).await? {
+            let reply = match pass {
                 Some(pass) => {
                     Box::pin(self.pop_at_upstream(caller, &request, ends, liveness, stop.as_mut(), pass))
                         .await?
@@ -55,12 +59,26 @@ impl Router<'_> {
             if let Some(reply) = reply {
                 return Ok(reply);
             }
+            lookup(&request.args)?;
             caller.time_lost = Duration::ZERO;
+            pass = self.upstream.pass(caller).await?;
+            if Box::pin(self.is_late_for_switch()).await {
+                ends = Some(Instant::now());
+            }
             if let (Some(ends), Some(seconds)) = (ends, request.args.last_mut()) {
                 let left = ends.saturating_duration_since(Instant::now()).max(TIMEOUT_MIN);
                 *seconds = format!("{:.3}", left.as_secs_f64()).into();
             }
         }
+    }
+
+    /// A signal may then have come and expired at the other store, so the client must look at its lock again.
+    async fn is_late_for_switch(&self) -> bool {
+        let age = self
+            .upstream
+            .replica()
+            .read(Consistency::Linearizable, |table, now| now.since(table.upstream().switched_at));
+        !age.await.is_ok_and(|age_ms| age_ms < LATE_MS)
     }
 
     /// None if a switch has ended the wait.

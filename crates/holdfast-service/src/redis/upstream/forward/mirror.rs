@@ -103,6 +103,9 @@ impl<'a> Mirror<'a> {
         for topic in [Topic::Channel, Topic::Pattern] {
             wanted.extend(subscriber.names(topic).into_iter().map(|name| (topic, name)));
         }
+        if wanted.iter().any(|(_, name)| name.starts_with(b"__key")) {
+            self.upstream.note_unsupported("keyspace notifications");
+        }
         listener.change_to(wanted).await.map_err(|fault| self.upstream.describe(&fault))?;
         let is_in_time = |now: Stage| {
             now.tenure == self.seen.tenure && (now.phase == Phase::HandingBack || now.phase.is_local())

@@ -1,6 +1,6 @@
 //! Forwards a batch or a transaction over the connection's own link.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use holdfast_redis::{ErrorKind, Kind, REPLY_BYTES_MAX, Reply, ReplyError};
@@ -23,6 +23,7 @@ const BATCH_BYTES_MAX: usize = 16 << 20;
 /// A link that waits for no reply.
 pub(super) struct OpenLink {
     pub(super) link: Link,
+    tenure: u64,
     /// It watches keys, and no `WATCH` of its client went elsewhere.
     pub(super) has_all_watches: bool,
 }
@@ -48,6 +49,7 @@ impl Router<'_> {
             check.inspect(|check| check.finish(None));
         }
         let admitted: Vec<_> = trials.iter().flatten().collect();
+        self.note_rewritten(&admitted);
         let commands = admitted.iter().map(|tried| tried.command.clone()).collect();
         let mut replies = self.exchange(open, commands, &admitted, pass).await?.into_iter();
         let reply_to = |trial: Result<Tried<'_>, Reply>| match trial {
@@ -100,15 +102,16 @@ impl Router<'_> {
         caller: &RedisCaller,
         pass: &Pass<'_>,
     ) -> Result<Box<OpenLink>, Reply> {
-        let is_usable = |link: &mut Link| {
-            link.identity.id == pass.server.id && link.protocol == self.protocol && link.is_open()
+        let is_usable = |open: &mut OpenLink| {
+            open.tenure == pass.tenure && open.link.protocol == self.protocol && open.link.is_open()
         };
-        let kept = self.link.take().take_if(|open| is_usable(&mut open.link));
+        let kept = self.link.take().take_if(|open| is_usable(open));
         let prepare = async {
             let mut open = match kept {
                 Some(open) => open,
                 None => Box::new(OpenLink {
                     link: self.upstream.connect(&pass.server, self.protocol).await?,
+                    tenure: pass.tenure,
                     has_all_watches: false,
                 }),
             };
@@ -199,20 +202,24 @@ impl Router<'_> {
     pub(super) fn note_forwarded(&self, trials: &[&Tried<'_>]) -> Vec<Bytes> {
         let mut local = self.upstream.local();
         local.forwarded += trials.len() as u64;
-        let mut writes: BTreeMap<&Bytes, usize> = BTreeMap::new();
-        for name in trials.iter().flat_map(|tried| &tried.written) {
+        let written = || trials.iter().flat_map(|tried| &tried.written);
+        for name in written() {
             local.notes.add_name(name);
-            *writes.entry(name).or_default() += 1;
         }
         let Some(observation) = &mut local.observation else { return Vec::new() };
         for tried in trials.iter().filter(|tried| tried.builds_names) {
             observation.add_stems(&tried.written);
         }
-        // Nobody reads a key between two commands of a batch.
-        for (name, _) in writes.iter().filter(|(_, count)| **count > 1) {
+        Vec::from_iter(written().cloned().collect::<BTreeSet<_>>())
+    }
+
+    /// Notes the keys that a batch writes twice. Others may see their first value, and the node does not.
+    fn note_rewritten(&self, trials: &[&Tried<'_>]) {
+        let Some(observation) = &mut self.upstream.local().observation else { return };
+        let mut seen = BTreeSet::new();
+        for name in trials.iter().flat_map(|tried| &tried.written).filter(|name| !seen.insert(*name)) {
             observation.add_unverified(name);
         }
-        writes.into_keys().cloned().collect()
     }
 
     fn note_changes(&self, names: &[Bytes], before: &Reply, after: &Reply) {

@@ -1,10 +1,26 @@
 //! What the text of a script shows about the branches that its trial has not taken.
 
-use holdfast_redis::{Reply, find};
+use holdfast_redis::{Kind, Reply, find};
 
 /// What scripts have at Redis, and not here.
-const LIBRARIES: [&str; 7] =
-    ["cmsgpack.", "struct.", "bit.", "math.randomseed", "collectgarbage", "loadstring", "getfenv"];
+const LIBRARIES: [&str; 16] = [
+    "cmsgpack",
+    "struct.",
+    "bit.",
+    "os.",
+    "coroutine.",
+    "_G.KEYS",
+    "_G.ARGV",
+    "math.randomseed",
+    "string.gfind",
+    "cjson.encode_",
+    "cjson.decode_",
+    "redis.set_repl",
+    "redis.acl_check_cmd",
+    "collectgarbage",
+    "loadstring",
+    "getfenv",
+];
 const DESTRUCTIVE: [&str; 3] = ["flushall", "flushdb", "swapdb"];
 
 /// Describes what the script uses and the port lacks. The error refuses a script that would empty the upstream.
@@ -14,13 +30,10 @@ pub(super) fn unsupported(text: &[u8]) -> Result<Vec<String>, Reply> {
         text.lines().filter(|line| !line.trim_start().starts_with("--")).collect::<Vec<_>>().join("\n");
     let mut found = Vec::new();
     for name in called_commands(&code) {
-        if DESTRUCTIVE.iter().any(|other| name.eq_ignore_ascii_case(other)) {
-            return Err(Reply::error(format!(
-                "ERR {name} would end other programs' locks, and is not forwarded"
-            )));
-        }
-        if find(name.as_bytes()).is_none() {
-            found.push(lacks_command(name.as_bytes()));
+        if is_destructive(name.as_bytes())
+            || find(name.as_bytes()).is_none_or(|command| command.kind == Kind::Connection)
+        {
+            found.push(lacks_command(name.as_bytes())?);
         }
     }
     let words = code.split(|letter: char| !letter.is_ascii_alphanumeric() && !"_.'\"".contains(letter));
@@ -32,8 +45,17 @@ pub(super) fn unsupported(text: &[u8]) -> Result<Vec<String>, Reply> {
     Ok(found)
 }
 
-pub(super) fn lacks_command(name: &[u8]) -> String {
-    format!("the command {} in a script", name.to_ascii_uppercase().escape_ascii())
+pub(super) fn lacks_command(name: &[u8]) -> Result<String, Reply> {
+    let command = format!("the command {} in a script", name.to_ascii_uppercase().escape_ascii());
+    if is_destructive(name) { Err(not_forwarded(&command)) } else { Ok(command) }
+}
+
+pub(super) fn not_forwarded(what: &str) -> Reply {
+    Reply::error(format!("ERR {what} would end other programs' locks, and is not forwarded"))
+}
+
+fn is_destructive(name: &[u8]) -> bool {
+    DESTRUCTIVE.iter().any(|other| name.eq_ignore_ascii_case(other.as_bytes()))
 }
 
 pub(super) fn builds_names(text: &[u8]) -> bool {
@@ -41,10 +63,9 @@ pub(super) fn builds_names(text: &[u8]) -> bool {
     text.contains("..") || text.contains("format")
 }
 
-/// The literal first arguments of `redis.call` and `redis.pcall`.
+/// The literal first arguments of `redis.call` and `redis.pcall`, also under a name such as `rcall`.
 fn called_commands(code: &str) -> impl Iterator<Item = &str> {
-    let calls = code.split(".call").skip(1).chain(code.split(".pcall").skip(1));
-    calls.filter_map(|rest| {
+    code.split("call").skip(1).filter_map(|rest| {
         let literal = rest.trim_start().strip_prefix('(')?.trim_start().strip_prefix(['\'', '"'])?;
         let (name, after) = literal.split_once(['\'', '"'])?;
         after.trim_start().starts_with([',', ')']).then_some(name)

@@ -6,7 +6,7 @@
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use bytes::Bytes;
-use holdfast_core::keys::{Draft, KEY_BYTES_DEFAULT, Key};
+use holdfast_core::keys::{Draft, Effect, KEY_BYTES_DEFAULT, Key};
 use holdfast_core::{ClusterTime, ClusterVersion, LockTable};
 use holdfast_lua::{Shortfall, sha1_hex};
 use holdfast_redis::{
@@ -72,6 +72,7 @@ impl Router<'_> {
         let accesses = Accesses::default();
         let mut environment = self.recording(accesses.clone(), check.clone());
         let mut draft = empty_draft();
+        let start = draft.checkpoint();
         let mut tried = Tried::new(request, check);
         let ran = match request.command.kind {
             _ if request.command.name == UNKNOWN_COMMAND.name => {
@@ -89,6 +90,9 @@ impl Router<'_> {
         if let Some(refusal) = tried.check.as_ref().and_then(|check| check.refusal()) {
             return Ok(Err(reply_of(&refusal)));
         }
+        if draft.effects_since(start).any(|effect| matches!(effect, Effect::Flush(_))) {
+            return Ok(Err(script_text::not_forwarded("a flush")));
+        }
         tried.learn(&draft, &accesses);
         Ok(ran.map(|()| tried))
     }
@@ -101,7 +105,7 @@ impl Router<'_> {
                 .push((access, Bytes::copy_from_slice(name)));
             check.as_ref().is_none_or(|check| check.allows(access, name))
         };
-        Environment { rights: Arc::new(rights), may_flush: false, ..self.redis.environment(0) }
+        Environment { rights: Arc::new(rights), may_flush: true, ..self.redis.environment(0) }
     }
 
     async fn try_script(
@@ -134,7 +138,7 @@ impl Router<'_> {
         };
         let outcome = self.redis.engine.eval(&cached.script, &eval, draft, environment, caller).await;
         match outcome.shortfall {
-            Some(Shortfall::Command(name)) => tried.unsupported.push(script_text::lacks_command(&name)),
+            Some(Shortfall::Command(name)) => tried.unsupported.push(script_text::lacks_command(&name)?),
             // It might block the upstream for ever.
             Some(Shortfall::Limit) => {
                 self.upstream
@@ -142,6 +146,12 @@ impl Router<'_> {
                 return Err(outcome.reply);
             }
             Some(Shortfall::Busy) => return Err(outcome.reply),
+            // It has read no key, so it fails on any data.
+            None if outcome.reply.is_error() && draft.is_blind() => {
+                tried
+                    .unsupported
+                    .push(format!("the script {:.8}, which fails at the port", cached.script.sha()));
+            }
             None => {}
         }
         Ok(())

@@ -46,7 +46,7 @@ impl Upstream {
         if stage.phase == Phase::TakenOver {
             let fault = self.local().strays.fault.clone()?;
             return Some(format!(
-                "no forgotten instance is noticed, because {fault}. If it is gone for good, remove --redis-upstream"
+                "no forgotten instance is noticed, because {fault}. Mend that, or if Redis is gone for good, remove --redis-upstream"
             ));
         }
         Some(

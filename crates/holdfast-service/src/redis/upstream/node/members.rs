@@ -27,7 +27,7 @@ pub(crate) enum Question {
     IsReady(u64),
     /// Record for this long what the forwarded commands do.
     Observe(Duration),
-    /// Whether the member's commands may have made each of these writes.
+    /// How often the member's commands may have made each of these writes.
     Explain(Vec<Write>),
 }
 
@@ -41,8 +41,6 @@ pub(crate) struct Report {
     pub(crate) forwarded: u64,
     /// What it has noted, and not committed yet.
     pub(crate) pending: Traffic,
-    /// Names that were written at the upstream since the take-over.
-    pub(crate) strays: BTreeSet<Vec<u8>>,
     pub(crate) progress: Option<String>,
 }
 
@@ -80,6 +78,7 @@ impl Reports {
     /// Adds what the members have not committed yet.
     pub(crate) fn complete(&self, mut traffic: Traffic) -> Traffic {
         for report in self.by_node.values().filter(|report| report.pending.generation == traffic.generation) {
+            traffic.strays.extend(report.pending.strays.iter().cloned());
             traffic.names.extend(report.pending.names.iter().cloned());
             traffic.unsupported.extend(report.pending.unsupported.iter().cloned());
         }
@@ -127,9 +126,9 @@ impl Upstream {
             }
             Ok(Question::Explain(writes)) => {
                 let local = self.local();
-                let is_own =
-                    |write| local.observation.as_ref().is_some_and(|observation| observation.explains(write));
-                encode(&writes.iter().map(is_own).collect::<Vec<_>>())
+                let own =
+                    |write| local.observation.as_ref().map_or(0, |observation| observation.explains(write));
+                encode(&writes.iter().map(own).collect::<Vec<_>>())
             }
             Err(_) => Bytes::new(),
         }
@@ -145,7 +144,6 @@ impl Upstream {
             warnings,
             forwarded: local.forwarded,
             pending: local.notes.pending.clone(),
-            strays: local.strays.names.clone(),
             progress: local.progress.clone(),
         }
     }

@@ -3,22 +3,24 @@
 //! A forgotten instance often uses the same names as the others. So the node reads each key before and after its
 //! command, and remembers the values that it has made.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::redis::upstream::server::{Digest, Write};
+use crate::redis::upstream::server::{Digest, Evidence, Write};
 
 /// Only so many segments of a name are searched for the key that it is derived from.
 const SEGMENTS_MAX: usize = 16;
+/// A key with a shorter TTL may expire before the watcher has seen it.
+const SHORT_TTL: Duration = Duration::from_secs(2);
 
 pub(crate) struct Observation {
     until: Instant,
-    /// Hashes of facts, because names would take ten times the memory.
-    facts: HashSet<u64>,
+    /// How often each fact was noted, by its hash, because names would take ten times the memory.
+    facts: HashMap<u64, u64>,
     hasher: RandomState,
 }
 
@@ -36,7 +38,7 @@ enum Fact<'a> {
 
 impl Observation {
     pub(super) fn new() -> Self {
-        Self { until: Instant::now(), facts: HashSet::new(), hasher: RandomState::new() }
+        Self { until: Instant::now(), facts: HashMap::new(), hasher: RandomState::new() }
     }
 
     pub(super) fn last_for(&mut self, span: Duration) {
@@ -56,6 +58,9 @@ impl Observation {
         };
         if let Some(after) = after.filter(is_new) {
             self.add(&Fact::Made(name, after.hash));
+            if ttl(&after) < SHORT_TTL {
+                self.add(&Fact::Written(name));
+            }
         }
     }
 
@@ -69,9 +74,17 @@ impl Observation {
         }
     }
 
-    pub(super) fn explains(&self, Write { name, hash }: &Write) -> bool {
-        let fact = hash.map_or(Fact::Written(name), |hash| Fact::Made(name, hash));
-        self.has(&fact) || self.has(&Fact::Unverified(name)) || self.is_derived(name)
+    /// How many such writes this node's commands may have made.
+    pub(super) fn explains(&self, Write { name, evidence }: &Write) -> u64 {
+        if self.count(&Fact::Unverified(name)) > 0 || self.is_derived(name) {
+            return u64::MAX;
+        }
+        match evidence {
+            Evidence::Value { hash: Some(hash), .. } => self.count(&Fact::Made(name, *hash)),
+            Evidence::Value { hash: None, .. } | Evidence::Deleted | Evidence::Reports(_) => {
+                self.count(&Fact::Written(name))
+            }
+        }
     }
 
     /// Whether a part of the name, between punctuation, is a key of a script that builds names.
@@ -81,16 +94,16 @@ impl Observation {
         let mut starts = marks.iter().map(|at| at + 1).chain([0]);
         starts.any(|start| {
             let mut parts = marks.iter().copied().chain([name.len()]).filter_map(|end| name.get(start..end));
-            parts.any(|part| part != name && self.has(&Fact::Stem(part)))
+            parts.any(|part| part != name && self.count(&Fact::Stem(part)) > 0)
         })
     }
 
     fn add(&mut self, fact: &Fact<'_>) {
-        self.facts.insert(self.hasher.hash_one(fact));
+        *self.facts.entry(self.hasher.hash_one(fact)).or_default() += 1;
     }
 
-    fn has(&self, fact: &Fact<'_>) -> bool {
-        self.facts.contains(&self.hasher.hash_one(fact))
+    fn count(&self, fact: &Fact<'_>) -> u64 {
+        self.facts.get(&self.hasher.hash_one(fact)).copied().unwrap_or(0)
     }
 }
 
@@ -103,7 +116,7 @@ mod tests {
     }
 
     fn write(name: &str, hash: i64) -> Write {
-        Write { name: name.into(), hash: Some(hash) }
+        Write { name: name.into(), evidence: Evidence::Value { db: 0, hash: Some(hash) } }
     }
 
     #[test]
@@ -112,7 +125,7 @@ mod tests {
         observation.add_change(b"job", None, held(1, 900));
         observation.add_change(b"job", held(2, 300), held(2, 900));
         observation.add_change(b"job", held(3, 900), held(3, 899));
-        assert_eq!([1, 2, 3].map(|hash| observation.explains(&write("job", hash))), [true, true, false]);
+        assert_eq!([1, 2, 3].map(|hash| observation.explains(&write("job", hash)) > 0), [true, true, false]);
     }
 
     #[test]
@@ -120,6 +133,6 @@ mod tests {
         let mut observation = Observation::new();
         observation.add_stems(&["lock:1".into()]);
         let names = ["{lock:1}:timeout", "lock:1:fence", "lock:12", "lock:1"];
-        assert_eq!(names.map(|name| observation.explains(&write(name, 1))), [true, true, false, false]);
+        assert_eq!(names.map(|name| observation.explains(&write(name, 1)) > 0), [true, true, false, false]);
     }
 }

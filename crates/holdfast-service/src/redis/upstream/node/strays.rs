@@ -9,32 +9,20 @@ use holdfast_redis::Protocol;
 use tokio::time::{Instant, sleep};
 
 use super::state::Upstream;
-use crate::redis::upstream::server::{Fault, Patterns, UpstreamConfig, Watcher, Write, name_some};
+use crate::redis::upstream::server::{Evidence, Fault, Patterns, UpstreamConfig, Watcher, Write, name_some};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// Scans take at most this share of the upstream's time.
 const PAUSE_PER_SCAN: u32 = 10;
-const NAMES_MAX: usize = 1_000;
 
 /// What this node has seen while it led.
 #[derive(Default)]
 pub(super) struct Strays {
     pub(super) count: u64,
-    pub(super) names: BTreeSet<Vec<u8>>,
     /// The last writes, as a message names them.
     pub(super) latest: Option<(Instant, String)>,
     /// Why the watch has failed.
     pub(super) fault: Option<String>,
-}
-
-impl Strays {
-    fn add(&mut self, writes: Vec<Write>) {
-        let names: BTreeSet<_> = writes.into_iter().map(|write| write.name).collect();
-        let Some(named) = name_some(&names) else { return };
-        self.count += names.len() as u64;
-        self.latest = Some((Instant::now(), named));
-        self.names.extend(names.into_iter().take(NAMES_MAX - self.names.len()));
-    }
 }
 
 impl Upstream {
@@ -75,7 +63,7 @@ impl Upstream {
         let mut pause = LOOK_INTERVAL;
         // A deposed leader would take a hand-back for a forgotten instance.
         while self.leads() && (writes.is_empty() || self.replica().read_stage().await == Ok(watched)) {
-            self.local().strays.add(writes);
+            self.note_strays(&writes);
             sleep(pause).await;
             let begun = Instant::now();
             writes = watcher.look().await?;
@@ -84,6 +72,19 @@ impl Upstream {
             }
         }
         Ok(())
+    }
+
+    fn note_strays(&self, writes: &[Write]) {
+        let names: BTreeSet<_> = writes.iter().map(|write| &write.name).collect();
+        let Some(named) = name_some(&names) else { return };
+        let mut local = self.local();
+        local.strays.count += names.len() as u64;
+        local.strays.latest = Some((Instant::now(), named));
+        for write in writes {
+            if let Evidence::Value { db, .. } = write.evidence {
+                local.notes.add_stray(db, &write.name);
+            }
+        }
     }
 
     fn leads(&self) -> bool {

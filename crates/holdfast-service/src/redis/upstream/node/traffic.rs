@@ -8,8 +8,8 @@ use holdfast_core::upstream::{TRAFFIC_NAMES_MAX, Traffic, UNSUPPORTED_MAX};
 /// After one prefix, so many different words are told apart, and as many numbers.
 const BRANCHES_MAX: usize = 32;
 /// How many segments of a name count, for each eighth of the room that is used up.
-const DEPTHS: [usize; 8] = [8, 8, 4, 3, 2, 2, 1, 1];
-const NAMES_PER_COMMIT: usize = 512;
+const DEPTHS: [usize; 8] = [24, 16, 5, 3, 2, 2, 1, 1];
+const NAMES_PER_COMMIT: usize = 256;
 
 #[derive(Default)]
 pub(crate) struct Notes {
@@ -39,12 +39,21 @@ impl Notes {
         }
     }
 
+    pub(super) fn add_stray(&mut self, db: u32, name: &[u8]) {
+        if self.pending.strays.len() < TRAFFIC_NAMES_MAX && name.len() <= Key::LEN_MAX {
+            self.pending.strays.insert((db, Blob::new(name)));
+        }
+    }
+
     /// Learns what the cluster knows already, and starts again when an operator has emptied that.
     pub(crate) fn follow(&mut self, committed: &Traffic) {
         if committed.generation > self.pending.generation {
             *self = Self::default();
             self.pending.generation = committed.generation;
         }
+        self.pending
+            .strays
+            .retain(|key| committed.strays.len() < TRAFFIC_NAMES_MAX && !committed.strays.contains(key));
         if committed.generation == self.pending.generation && committed.names.len() > self.committed_names {
             self.committed_names = committed.names.len();
             for name in &committed.names {
@@ -54,11 +63,12 @@ impl Notes {
     }
 
     pub(super) fn next_commit(&self) -> Option<Traffic> {
-        let Traffic { generation, names, unsupported } = &self.pending;
-        (!names.is_empty() || !unsupported.is_empty()).then(|| Traffic {
+        let Traffic { generation, names, unsupported, strays } = &self.pending;
+        (!names.is_empty() || !unsupported.is_empty() || !strays.is_empty()).then(|| Traffic {
             generation: *generation,
             names: names.iter().take(NAMES_PER_COMMIT).cloned().collect(),
             unsupported: unsupported.clone(),
+            strays: strays.iter().take(NAMES_PER_COMMIT).cloned().collect(),
         })
     }
 
@@ -73,7 +83,7 @@ impl Notes {
     fn insert(&mut self, name: &[u8], depth: usize) -> bool {
         let known = self.tree.len();
         let mut prefix = Vec::new();
-        for segment in name.split_inclusive(u8::is_ascii_punctuation).take(depth) {
+        for segment in segments(name).take(depth) {
             let mut longer = [&prefix, segment].concat();
             if !self.tree.contains_key(&longer) {
                 let is_number = segment.iter().any(u8::is_ascii_digit);
@@ -88,6 +98,16 @@ impl Notes {
         }
         self.tree.len() > known
     }
+}
+
+/// Splits after punctuation, and between a word and its number, as in `tenant17`. A hexadecimal number stays whole.
+fn segments(name: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let split = name.split_inclusive(u8::is_ascii_punctuation).flat_map(|segment| {
+        let letters = segment.iter().position(u8::is_ascii_digit).unwrap_or(0);
+        let is_word = !segment[..letters].iter().all(u8::is_ascii_hexdigit);
+        <[_; 2]>::from(segment.split_at(if is_word { letters } else { 0 }))
+    });
+    split.filter(|segment| !segment.is_empty())
 }
 
 /// A pattern for this name and those like it, such as `lock:*`.
@@ -114,7 +134,7 @@ mod tests {
         for order in 0..20_000 {
             notes.add_name(format!("app:order:{order}:lock").as_bytes());
         }
-        for odd in ["app:cache:1", "app:order:all", "app:order:19999:fence"] {
+        for odd in ["app:cache:1", "app:order:all", "app:order:19999:fence", "app:order:s3:lock"] {
             notes.add_name(odd.as_bytes());
             assert!(notes.pending.names.contains(odd.as_bytes()), "{odd}");
         }

@@ -103,7 +103,8 @@ async fn greet(link: &mut Link) -> Result<(), Fault> {
         Ok(flat) => flat.items().chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
         Err(Fault::Refused { line, .. }) => {
             return Err(Fault::Unusable(format!(
-                "it needs --redis-upstream-password-file, or is older than Redis 6. It says: {line:.60}"
+                "it needs --redis-upstream-password-file, or is older than Redis 6. It says: {}",
+                line.split(',').next().unwrap_or_default()
             )));
         }
         Err(fault) => return Err(fault),

@@ -23,8 +23,17 @@ const CLOCK_TOLERANCE: Duration = Duration::from_millis(50);
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Write {
     pub(crate) name: Vec<u8>,
-    /// The hash of a new or renewed value. A list has none, because blocked clients change it too.
-    pub(crate) hash: Option<i64>,
+    pub(crate) evidence: Evidence,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Evidence {
+    /// The key has a new or renewed value. A list has no hash, because blocked clients change it too.
+    Value { db: u32, hash: Option<i64> },
+    /// The key has gone before its deadline.
+    Deleted,
+    /// So many changes were reported that are no expiries.
+    Reports(u64),
 }
 
 pub(crate) struct Watcher {
@@ -56,6 +65,10 @@ impl Seen {
         self.digest.ttl.map_or(Duration::MAX, |ttl| self.at.end + ttl + CLOCK_TOLERANCE)
     }
 
+    fn is_same_as(&self, before: &Self) -> bool {
+        self.digest.hash == before.digest.hash && self.earliest_end() <= before.latest_end()
+    }
+
     fn may_have_expired(&self, now: Duration) -> bool {
         now + CLOCK_TOLERANCE + (now - self.at.start) / 100 >= self.earliest_end()
     }
@@ -69,6 +82,12 @@ impl Watcher {
             tracking.extend(["PREFIX", prefix]);
         }
         let is_tracking = link.try_call(command(&tracking)).await?.is_some();
+        if !is_tracking {
+            tracing::warn!(
+                "the old Redis refuses CLIENT TRACKING, so short locks of a forgotten instance can go unnoticed. If it has the \
+                 command, give the nodes' user +client|tracking"
+            );
+        }
         Ok(Self {
             link,
             patterns,
@@ -89,6 +108,9 @@ impl Watcher {
         for (_, count) in reports.iter_mut().filter(|(name, _)| !existing.contains(name)) {
             *count -= 1; // It may have expired before the scan.
         }
+        // Their values were not known before the scan, so they count as new.
+        let now = self.begun.elapsed();
+        self.known.retain(|key, seen| !reports.contains_key(&key.name) || seen.may_have_expired(now));
         self.look_at_reported(reports).await
     }
 
@@ -145,7 +167,10 @@ impl Watcher {
         for (name, reported) in reports {
             let expiries = expired.get(&name).unwrap_or(&0) + expired_before.get(&name).unwrap_or(&0);
             if reported > expiries {
-                writes.push(Write { name: name.to_vec(), hash: None });
+                writes.push(Write {
+                    name: name.to_vec(),
+                    evidence: Evidence::Reports((reported - expiries) as u64),
+                });
             }
             if expired.contains_key(&name) {
                 self.unreported.insert(name.clone(), expired[&name]);
@@ -170,19 +195,22 @@ impl Watcher {
             let answered = self.begun.elapsed();
             for (key, digest) in batch.iter().zip(digests) {
                 let now = digest.map(|digest| Seen { digest, at: asked..answered });
-                match (self.known.remove(key), &now) {
-                    (None, None) => {}
-                    (Some(before), None) if before.may_have_expired(answered) => {
-                        *expired.entry(key.name.clone()).or_default() += 1;
-                    }
-                    (Some(before), Some(now))
-                        if before.digest.hash == now.digest.hash
-                            && now.earliest_end() <= before.latest_end() => {}
-                    _ => {
-                        let hash = digest.filter(|digest| !digest.is_list).map(|digest| digest.hash);
-                        writes.push(Write { name: key.name.to_vec(), hash });
-                    }
+                let before = self.known.remove(key);
+                let is_same =
+                    before.as_ref().zip(now.as_ref()).is_some_and(|(before, now)| now.is_same_as(before));
+                let has_expired =
+                    !is_same && before.as_ref().is_some_and(|before| before.may_have_expired(answered));
+                if has_expired {
+                    *expired.entry(key.name.clone()).or_default() += 1;
                 }
+                let evidence = match digest {
+                    Some(digest) if !is_same => {
+                        Some(Evidence::Value { db: key.db, hash: (!digest.is_list).then_some(digest.hash) })
+                    }
+                    None if before.is_some() && !has_expired => Some(Evidence::Deleted),
+                    Some(_) | None => None,
+                };
+                writes.extend(evidence.map(|evidence| Write { name: key.name.to_vec(), evidence }));
                 self.known.extend(now.map(|now| (key.clone(), now)));
             }
         }

@@ -15,6 +15,8 @@ use super::reading::{RemoteKey, batches, script, strings};
 
 /// The token goes by itself if its node dies.
 const TOKEN_TTL_S: &str = "3600";
+/// Redis refuses a deadline that overflows.
+const TTL_MS_MAX: u64 = 1 << 62;
 /// One script has about so many bytes. Each part of a command counts as if it were a little longer.
 const SCRIPT_BYTES: usize = 512 << 10;
 const PART_BYTES: usize = 32;
@@ -86,7 +88,7 @@ impl Writer {
         }
         if let Some(ttl_ms) = ttl_ms {
             // The same script sets the value and the TTL, so that no failure leaves a lock without one.
-            self.push(vec!["PEXPIRE".into(), key.name.clone(), ttl_ms.to_string().into()]);
+            self.push(vec!["PEXPIRE".into(), key.name.clone(), ttl_ms.min(TTL_MS_MAX).to_string().into()]);
         }
         Ok(())
     }

@@ -8,7 +8,7 @@ use holdfast_core::upstream::Traffic;
 use tokio::time::{Instant, sleep};
 
 use crate::redis::upstream::node::{Question, Upstream, kind_of};
-use crate::redis::upstream::server::{Fault, Patterns, Watcher, Write, name_some};
+use crate::redis::upstream::server::{Evidence, Fault, Patterns, Watcher, Write, name_some};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 /// The commands that were forwarded before the members began to record end within this time.
@@ -33,8 +33,8 @@ pub(super) fn unmatched(traffic: &Traffic, patterns: &Patterns) -> Option<String
     let flags: String =
         by_kind.keys().take(KINDS_NAMED_MAX).map(|kind| format!(" --match '{kind}'")).collect();
     Some(format!(
-        "keys have passed through that match no pattern: {}. Add{flags}, or let the programs use them at Redis directly \
-         and run `holdfast redis forget`",
+        "keys have passed through that match no pattern: {}. If they belong to locks, add{flags}. Otherwise give them a \
+         connection of their own to Redis, and run `holdfast redis forget`",
         name_some(by_kind.values())?
     ))
 }
@@ -75,10 +75,19 @@ impl Upstream {
         watcher.look().await?;
         let begun = Instant::now();
         let mut seen = BTreeSet::new();
+        let mut reports: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
         while begun.elapsed() < span {
             sleep(LOOK_INTERVAL).await;
-            seen.extend(watcher.look().await?);
+            for write in watcher.look().await? {
+                match write.evidence {
+                    Evidence::Reports(count) => *reports.entry(write.name).or_default() += count,
+                    Evidence::Value { .. } | Evidence::Deleted => seen.extend([write]),
+                }
+            }
         }
+        seen.extend(
+            reports.into_iter().map(|(name, count)| Write { name, evidence: Evidence::Reports(count) }),
+        );
         let mut unexplained = Vec::from_iter(seen);
         for _ in 0..EXPLANATION_ROUNDS {
             unexplained = self.not_forwarded(&unexplained, silent).await;
@@ -93,9 +102,14 @@ impl Upstream {
     async fn not_forwarded(&self, writes: &[Write], silent: &mut BTreeSet<u64>) -> Vec<Write> {
         let mut rest = Vec::new();
         for writes in writes.chunks(WRITES_PER_QUESTION) {
-            let answers = self.ask::<Vec<bool>>(&Question::Explain(writes.to_vec()), silent).await;
+            let answers = self.ask::<Vec<u64>>(&Question::Explain(writes.to_vec()), silent).await;
             for (at, write) in writes.iter().enumerate() {
-                if answers.values().all(|is_own| is_own.get(at) != Some(&true)) {
+                let own = answers
+                    .values()
+                    .filter_map(|counts| counts.get(at).copied())
+                    .fold(0, u64::saturating_add);
+                let seen = if let Evidence::Reports(count) = write.evidence { count } else { 1 };
+                if own < seen {
                     rest.push(write.clone());
                 }
             }

@@ -1,13 +1,14 @@
 //! The hand-back: pause, replace the upstream's outdated keys by the cluster's, and forward again.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_api::latest::{HandBackRequest, RedisStore, RedisSwitched};
-use holdfast_core::keys::{Draft, Found, Key, Value};
-use holdfast_core::upstream::{Phase, Server, Transition, UpstreamState};
+use holdfast_core::keys::{Blob, Draft, Found, Key, TimeLeft, Value};
+use holdfast_core::upstream::{Phase, Server, TRAFFIC_NAMES_MAX, Transition, UpstreamState};
 use holdfast_redis::parse_integer;
 use holdfast_replica::requests::Consistency;
 use tokio::time::{Instant, sleep};
@@ -16,7 +17,7 @@ use super::checks::held_over_http;
 use super::pause::{Pause, Progress, already, detached, refusal, refuse_any, step};
 use crate::error::ServiceResult;
 use crate::redis::upstream::node::{Reports, Upstream};
-use crate::redis::upstream::server::{Fault, Patterns, RemoteKey, Writer, name_some};
+use crate::redis::upstream::server::{Content, Fault, Patterns, RemoteKey, Writer, name_some};
 
 /// The members probe the upstream once a second, so their reports lag behind its restart.
 const AGREEMENT_PATIENCE: Duration = Duration::from_millis(1_500);
@@ -31,6 +32,8 @@ struct HandBack {
     reports: Reports,
     /// The upstream's keys that the cluster's replace.
     outdated: BTreeSet<RemoteKey>,
+    /// The keys that a forgotten instance has written.
+    strays: BTreeSet<(u32, Blob)>,
 }
 
 impl Upstream {
@@ -58,8 +61,17 @@ impl Upstream {
             Writer::begin(self.link_for_switch(&server, &reports).await?).await.map_err(failed)?;
         let mut outdated = writer.link.scan(&patterns, 2 * self.keys_max()).await.map_err(failed)?;
         outdated.extend(writer.claimed().await.map_err(failed)?);
-        let mut hand_back =
-            HandBack { upstream: self.clone(), progress, writer, server, patterns, reports, outdated };
+        let strays = reports.complete(self.read_state().await?.traffic).strays;
+        let mut hand_back = HandBack {
+            upstream: self.clone(),
+            progress,
+            writer,
+            server,
+            patterns,
+            reports,
+            outdated,
+            strays,
+        };
         hand_back.checked_keys().await?;
         detached(RedisStore::Upstream, hand_back.switch(state.revision)).await
     }
@@ -111,7 +123,7 @@ impl HandBack {
         let draft =
             self.upstream.replica().read(Consistency::Linearizable, |table, now| table.draft(now, 0)).await?;
         refuse_any(held_over_http(&draft, &self.patterns, |name| {
-            matches!(find(&draft, 0, name), Found::Value(_))
+            Key::new(0, name).is_ok_and(|key| matches!(draft.find(&key), Found::Value(_)))
         }))?;
         let mut unmatched: Vec<_> = draft.stored().map(|(key, ..)| remote(key)).collect();
         unmatched.retain(|key| !self.patterns.matches(&key.name) && !self.outdated.contains(key));
@@ -149,9 +161,9 @@ impl HandBack {
             draft.stored().map(|(key, value, ttl_ms)| (remote(key), value, ttl_ms)).collect();
         for (key, value, ttl_ms) in &stored {
             self.outdated.remove(key);
+            // The next take-over must not leave it behind.
+            self.upstream.local().notes.add_name(&key.name);
             if !self.patterns.matches(&key.name) {
-                // The next take-over must not leave it behind.
-                self.upstream.local().notes.add_name(&key.name);
                 self.writer.claim(key).await?;
             }
             if !kept.contains(key) {
@@ -165,33 +177,52 @@ impl HandBack {
         Ok(stored.len() as u64)
     }
 
-    /// What a forgotten instance keeps: its locks that are free in the cluster, and its counters that are higher.
+    /// The keys that a forgotten instance keeps.
     async fn newer_at_upstream(&mut self, draft: &Draft) -> Result<BTreeSet<RemoteKey>, Fault> {
-        let is_stray = |key: &&RemoteKey| {
-            self.reports.by_node.values().any(|report| report.strays.contains(&key.name[..]))
-        };
-        let strays: Vec<_> = self.outdated.iter().filter(is_stray).cloned().collect();
-        let mut rest = &strays[..];
+        let is_stray = |key: &RemoteKey| self.strays.contains(&(key.db, Blob::new(&key.name)));
+        // With too many strays to remember, any lock may be one. Those with a TTL end by themselves.
+        let has_overflowed = self.strays.len() >= TRAFFIC_NAMES_MAX;
+        let suspects: Vec<_> =
+            self.outdated.iter().filter(|key| has_overflowed || is_stray(key)).cloned().collect();
+        let mut rest = &suspects[..];
         let mut newer = BTreeSet::new();
         while !rest.is_empty() {
             for (key, content) in self.writer.link.read_next(&mut rest).await? {
-                let is_newer = match (find(draft, key.db, &key.name), &content.items[..]) {
-                    (Found::Absent, _) => true,
-                    (Found::Value(Value::String(own)), [theirs]) if content.ttl_ms.is_none() => {
-                        parse_integer(&own).is_some_and(|own| Some(own) < parse_integer(theirs))
-                    }
-                    _ => false,
-                };
-                newer.extend(is_newer.then_some(key));
+                if (is_stray(&key) || content.ttl_ms.is_some()) && is_newer(&content, draft, &key) {
+                    newer.insert(key);
+                }
             }
         }
         Ok(newer)
     }
 }
 
-fn find(draft: &Draft, db: u32, name: &[u8]) -> Found {
-    let key = u8::try_from(db).ok().and_then(|db| Key::new(db, name).ok());
-    key.map_or(Found::Absent, |key| draft.find(&key))
+/// Whether the upstream has a lock that is free in the cluster, the same hold for longer, or a higher counter.
+fn is_newer(theirs: &Content, draft: &Draft, key: &RemoteKey) -> bool {
+    let Some(key) = u8::try_from(key.db).ok().and_then(|db| Key::new(db, &key.name).ok()) else {
+        return true;
+    };
+    let lasts_longer =
+        matches!(draft.clone().time_left(&key), TimeLeft::Ms(own) if theirs.ttl_ms.is_none_or(|ms| ms > own));
+    let compare = |own: &[u8], other: &[u8]| {
+        if own == other {
+            Some(Ordering::Equal)
+        } else {
+            Some(parse_integer(other)?.cmp(&parse_integer(own)?))
+        }
+    };
+    let orders: Vec<_> = match (draft.find(&key), &theirs.kind[..]) {
+        (Found::Absent, _) => return true,
+        (Found::Value(Value::String(own)), b"string") => {
+            vec![theirs.items.first().and_then(|other| compare(&own, other))]
+        }
+        (Found::Value(Value::Hash(own)), b"hash") if theirs.items.len() == 2 * own.len() => {
+            theirs.items.chunks_exact(2).map(|pair| compare(own.get(&pair[0][..])?, &pair[1])).collect()
+        }
+        _ => return false,
+    };
+    orders.iter().all(|order| order.is_some_and(Ordering::is_ge))
+        && (lasts_longer || orders.contains(&Some(Ordering::Greater)))
 }
 
 fn remote(key: &Key) -> RemoteKey {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use holdfast_api::latest::{
-    HandBackRequest, LIST_LIMIT_DEFAULT, RedisNode, RedisStatus, RedisSwitched, TakeOverRequest,
+    HandBackRequest, LIST_LIMIT_DEFAULT, RedisNode, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
 };
 use holdfast_core::upstream::Transition;
 
@@ -78,7 +78,7 @@ impl Upstream {
             forwarded: report.forwarded,
         });
         Ok(RedisStatus {
-            store: state.phase.into(),
+            store: if self.is_undecided(&self.stage()) { RedisStore::Undecided } else { state.phase.into() },
             patterns: state.patterns,
             keys: kinds.into_iter().take(LIST_LIMIT_DEFAULT).collect(),
             problems: problems.into_iter().collect(),
