@@ -374,3 +374,19 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 12m
         exp_samples: [{labels: '{alertname="HoldfastRedisClientsRefused"}', value: 1}]
+  - interval: 1m # HoldfastRedisStrayWrites
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="redis_stray_writes"}', values: '0x10 1x10'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="HoldfastRedisStrayWrites"}', value: 1}]
+  - interval: 1m # HoldfastRedisUpstreamUnusable
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="redis_upstream"}', values: '0x10 1x10'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 14m
+        exp_samples: [{labels: '{alertname="HoldfastRedisUpstreamUnusable"}', value: 1}]

@@ -357,3 +357,18 @@ groups:
           summary: "The Redis port of {{ $labels.instance }} refuses clients"
           description: "It is at its limit of connections. The console's Redis page shows who has the most."
           runbook: docs/operate/alerts.md#holdfastredisclientsrefused
+      - alert: HoldfastRedisStrayWrites
+        expr: holdfast_warning{about="redis_stray_writes"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "A program still writes to the old Redis of {{ $labels.job }}"
+          description: "It has the old address after the take-over, so its locks can have two holders. holdfast redis status names the keys."
+          runbook: docs/operate/alerts.md#holdfastredisstraywrites
+      - alert: HoldfastRedisUpstreamUnusable
+        expr: holdfast_warning{about="redis_upstream"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not use the old Redis as it should"
+          description: "It does not reach it, reaches another one, or does not forward. holdfast redis status says why."
+          runbook: docs/operate/alerts.md#holdfastredisupstreamunusable

@@ -30,7 +30,7 @@ class FencedLock(Protocol):
 class RedisPyLock(ExitStack):
     def __init__(self, address: Address) -> None:
         super().__init__()
-        self.client = self.enter_context(redis.Redis(*address, socket_timeout=30, retry=None))
+        self.client = self.enter_context(redis.Redis(*address, socket_timeout=30))
         self.lock = self.client.lock("lock:invoices", timeout=TTL_S, sleep=WORK_S)
 
     def take(self) -> bool:
