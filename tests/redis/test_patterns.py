@@ -1,5 +1,7 @@
 """What some libraries offer beyond an exclusive lock."""
 
+import os
+import subprocess
 from functools import partial
 
 import pytest
@@ -167,3 +169,18 @@ def test_a_lock_in_another_database_is_another_lock(nodes, name):
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_the_old_password_may_stay_in_the_url_of_an_open_cluster(nodes, name, protocol):
     assert redis.from_url(f"redis://:old-password@{nodes[0]}/0?protocol={protocol}").lock(name).acquire(blocking=False)
+
+
+@pytest.mark.holdfast_only
+def test_a_waiter_of_redisson_is_counted_and_woken_by_a_forced_release(cluster, client, name, threads):
+    def holdfast(*arguments):
+        command = [os.environ["HOLDFAST_BINARY"], *arguments, name, "--endpoints", cluster.urls[0]]
+        return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout
+
+    holder, waiter = client(redisson("lock"), 0), client(redisson("lock"), 1)
+    assert holder.take()
+    granted = threads.submit(waiter.wait)
+    eventually("the waiter", lambda: "subscribed" in holdfast("why", "--json"))
+    fence = cluster.nodes[0].ask("HOLDFAST.FENCE", name)
+    holdfast("force-release", f"--fence={fence}", "--reason=leaked")
+    assert granted.result(PATIENCE_S)
