@@ -131,5 +131,5 @@ fn the_readmes_scripts_exist_and_ci_runs_the_tests() {
 
 #[test]
 fn the_github_workflow_requires_the_stages_that_need_docker() {
-    assert!(text(".github/workflows/ci.yml").contains(".ci/run --require-docker\n"));
+    assert!(text(".github/workflows/ci.yml").contains("scripts/test --require-docker "));
 }

@@ -97,6 +97,7 @@ backup:
     # An image with /bin/sh and your tool. Default: that of the nodes.
     image: ""
     # A shell script, like `rclone rcat "s3:backups/$BACKUP_NAME"`. It gets the backup on standard input.
+    # If /bin/sh lacks pipefail, as that of the default image does, only the last command of a pipe can fail the job.
     command: ""
     # A Secret with a certificate that has the right `admin`. Default: the operator's, which only cert-manager renews.
     certSecret: ""
