@@ -164,7 +164,8 @@ fn expiry(draft: &mut Draft, ttl_ms: u64, deadline: Deadline) -> Expiry {
     let has_deadlines = draft.version() >= ClusterVersion::FOURTH;
     let unix_ms = match deadline {
         Deadline::ByClusterTime if has_deadlines => draft.now_unix_ms() + ttl_ms,
-        Deadline::ByOwnClock(unix_ms) if has_deadlines => unix_ms,
+        // All clocks may have been set ahead since the client chose this deadline.
+        Deadline::ByOwnClock(unix_ms) if has_deadlines && !wall_clocks::are_all_ahead() => unix_ms,
         _ => return Expiry::AfterMs(ttl_ms),
     };
     Expiry::At { after_ms: unix_ms.saturating_sub(draft.earlier_clock_ms(wall_clocks::shown_ms())), unix_ms }
