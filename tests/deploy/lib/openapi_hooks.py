@@ -91,3 +91,9 @@ def fits(body):
 @schemathesis.hook
 def filter_body(context, body):
     return fits(body)
+
+
+@schemathesis.hook
+def filter_query(context, query):
+    """`name` overrides `prefix`, which is then not checked."""
+    return not (isinstance(query, dict) and "name" in query and "prefix" in query)

@@ -27,6 +27,8 @@ pub(super) fn complete(api: &mut Value) {
         names["items"] = lock_name();
     }
     schemas["AcquireManyRequest"]["properties"]["locks"]["uniqueItems"] = true.into();
+    schemas["TakeOverRequest"]["properties"]["patterns"]["items"] =
+        json!({"type": "string", "minLength": 1, "maxLength": 256});
     schemas["LockInfo"] = lock_info();
 }
 
