@@ -21,7 +21,12 @@ PATHS_OF_THE_WEAK_CALLER = {
     "/v1/elections/{name}/resign",
 }
 # These answer every caller, and list in this field only the locks that it may read.
-FILTERED_LISTS = {"/v1/overview": "locks", "/v1/holds": "holds", "/v1/prefixes": "foreign_locks"}
+FILTERED_LISTS = {
+    "/v1/overview": "locks",
+    "/v1/holds": "holds",
+    "/v1/prefixes": "foreign_locks",
+    "/v1/redis/overview": "prefixes",
+}
 
 
 @schemathesis.hook("before_call")
