@@ -340,10 +340,17 @@ pub(crate) fn sessions(list: &SessionList) -> String {
     table(&rows) + &more
 }
 
+/// Whether a voter of a higher priority would lead, had no operator chosen the leader.
+fn is_pinned_against_priorities(cluster: &Cluster) -> bool {
+    let priority = |id: u64| cluster.leader_priorities.get(&id.to_string()).copied().unwrap_or(0);
+    let highest = cluster.members.iter().filter(|member| member.voter).map(|voter| priority(voter.id)).max();
+    cluster.leader_is_pinned && cluster.leader_id.map(priority) < highest
+}
+
 pub(crate) fn cluster(cluster: &Cluster) -> String {
     let none = || "none".to_owned();
     let has_priorities = !cluster.leader_priorities.is_empty();
-    let pin = if has_priorities && cluster.leader_is_pinned { ", pinned by a transfer" } else { "" };
+    let pin = if is_pinned_against_priorities(cluster) { ", pinned by a transfer" } else { "" };
     let head = pairs(&[
         ("cluster", cluster.cluster_id.clone().unwrap_or_else(none)),
         ("leader", cluster.leader_id.map_or_else(none, |id| format!("{id}{pin}"))),

@@ -104,6 +104,8 @@ async fn the_voter_of_the_highest_priority_leads_also_after_a_rolling_restart() 
     .await;
 
     transfer(&cluster, 1, 3).await.ok();
+    let status = String::from_utf8(run(&["cluster", "status", "--endpoints", &urls[2]]).stdout).unwrap();
+    assert!(status.contains("PRIORITY") && !status.contains("pinned"), "{status}");
     roll(&cluster, &urls).await;
     assert_eq!(cluster.leader().await, 3);
 }
