@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use self::pollers::Pollers;
-pub(crate) use self::pollers::RefusedTake;
+pub(crate) use self::pollers::{Blocker, RefusedTake};
 use self::sleepers::Sleepers;
 pub(crate) use self::sleepers::{Signal, Sleeping};
 use crate::metrics::RedisMetrics;

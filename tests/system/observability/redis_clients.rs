@@ -34,7 +34,7 @@ async fn a_sleeper_at_another_node_counts_as_waiting_and_wakes_at_a_forced_end()
     let client = cluster.client(1);
     for (lock, sleep, method, woken) in [
         ("lock:a", "BLPOP lock-signal:a 0", "blocked", "[lock-signal:a, 1]"),
-        ("b", "BLPOP wake-up 0", "blocked", "nil"),
+        ("b:lock", "BLPOP b:wake-up 0", "blocked", "nil"),
         (
             "c",
             "SUBSCRIBE redisson_lock__channel:{c}",
@@ -100,14 +100,58 @@ async fn a_poller_counts_once_on_any_connections_and_the_loser_of_a_race_does_no
 #[tokio::test]
 async fn a_consumer_that_has_lost_a_race_stops_counting_when_that_hold_ends() {
     let cluster = start(1, &[]).await;
-    for pop in ["BLPOP jobs 0", "BLPOP cron:jobs 0"] {
+    for pop in ["BLPOP jobs:cron 0", "BLPOP lock:cron:jobs 0"] {
         let (mut holder, mut consumer) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
-        assert_eq!(holder.ask("SETNX cron t").await, "1");
-        consumer.send(&["SETNX cron u", pop]).await;
-        waiters_become(&cluster.client(1), "cron", &["blocked"]).await;
-        assert_eq!(holder.ask("DEL cron").await, "1");
-        waiters_become(&cluster.client(1), "cron", &[]).await;
+        assert_eq!(holder.ask("SETNX lock:cron t").await, "1");
+        consumer.send(&["SETNX lock:cron u", pop]).await;
+        waiters_become(&cluster.client(1), "lock:cron", &["blocked"]).await;
+        assert_eq!(holder.ask("DEL lock:cron").await, "1");
+        waiters_become(&cluster.client(1), "lock:cron", &[]).await;
     }
+}
+
+#[tokio::test]
+async fn a_client_that_gives_up_and_sleeps_on_another_name_is_neither_counted_nor_woken() {
+    let cluster = start(1, &[]).await;
+    let client = cluster.client(1);
+    let mut holder = cluster.node(1).redis().await;
+    assert_eq!(holder.pipeline(&["CLIENT SETNAME dead", "SETNX lock:cron t"]).await, "[OK, 1]");
+    let refused = async |sleep| {
+        let mut redis = cluster.node(1).redis().await;
+        redis.send(&["SETNX lock:cron u", sleep]).await;
+        assert_eq!(redis.reply().await, "0");
+        redis
+    };
+    let mut consumer = refused("BLPOP jobs 0").await;
+    let mut listener = refused("SUBSCRIBE news").await;
+    listener.reply().await.has("subscribe");
+    let mut waiter = refused("SUBSCRIBE released:cron").await;
+    waiter.reply().await.has("subscribe");
+    assert_eq!(waiters(&client, "lock:cron").await, ["subscribed"]);
+
+    typed(client.url(), "force-release-all dead --reason leaked").await.ok();
+    assert_eq!(waiter.reply().await, "[message, released:cron, 0]");
+    assert_eq!(holder.pipeline(&["RPUSH jobs first", "PUBLISH news first"]).await, "[1, 1]");
+    assert_eq!(consumer.reply().await, "[jobs, first]");
+    assert_eq!(listener.reply().await, "[message, news, first]");
+}
+
+#[tokio::test]
+async fn each_owner_that_repeats_a_token_at_a_plain_key_waits_and_a_cache_does_not() {
+    let cluster = start(1, &[]).await;
+    let mut redis = cluster.node(1).redis().await;
+    assert_eq!(redis.ask("SET job a-long-value-of-a-cache").await, "OK");
+    let token = "the-same-token-everywhere";
+    eventually(PATIENCE, "two clients poll", async || {
+        for (owner, value) in
+            [("a", token), ("b", token), ("cache", "a-long-value-of-a-cache"), ("counter", "0")]
+        {
+            assert_eq!(redis.ask(&format!("CLIENT SETNAME {owner}")).await, "OK");
+            assert_eq!(redis.ask(&format!("SET job {value} NX")).await, "nil");
+        }
+        (waiters(&cluster.client(1), "job").await == ["polling"; 2]).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -122,6 +166,10 @@ async fn only_a_take_that_was_renewed_before_becomes_overdue() {
         overview["locks"][0]["name"].as_str().map(String::from)
     });
     assert_eq!(overdue.await, "once");
+    for (lock, is_overdue) in [("once", true), ("never", false)] {
+        let why = get(&cluster.client(1), &format!("/v1/locks/{lock}/why")).await;
+        assert_eq!(why["why"].as_str().unwrap().contains("overdue"), is_overdue, "{why}");
+    }
 }
 
 #[tokio::test]

@@ -82,6 +82,12 @@ impl LockScan {
         all
     }
 
+    /// The number of this lock's holds whose renewal is overdue.
+    pub fn overdue_holds(&self, lock: &LockName) -> usize {
+        let filter = Filter::new(vec![NameRange::Name(lock.to_string())], Criteria::default());
+        self.entries(&filter, None).map(|entry| self.overdue(&entry).count()).sum()
+    }
+
     /// The time for which somebody has wanted the lock since its last grant.
     pub(super) fn no_progress_ms(&self, entry: &Entry<'_>, demand: &Demand) -> u64 {
         let wanted_ms = demand.longest_wait_ms.max(self.refusing_ms(entry, demand));

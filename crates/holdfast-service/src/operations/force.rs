@@ -42,7 +42,7 @@ impl Service {
             forced.map_err(|failure| {
                 let detail = format!(
                     "No hold with fence {} has the lock: it has ended, or never existed. \
-                     See GET /v1/locks/NAME for who has it now.",
+                     See `holdfast get NAME` or GET /v1/locks/NAME for who has it now.",
                     fence.0
                 );
                 with_operator_detail(failure, detail)
@@ -77,7 +77,8 @@ impl Service {
                 .await;
             let left = left.map_err(|failure| {
                 let detail = format!(
-                    "Nobody of the owner {owner} waits for the lock. See GET /v1/locks/NAME for who does."
+                    "Nobody of the owner {owner} waits for the lock. \
+                     See `holdfast get NAME` or GET /v1/locks/NAME for who does."
                 );
                 with_operator_detail(failure, detail)
             })?;

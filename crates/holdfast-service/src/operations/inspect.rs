@@ -92,12 +92,19 @@ impl Service {
     async fn read_why(&self, lock: &LockName, consistency: Consistency) -> ServiceResult<Why> {
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
-            (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned)
+            let overdue = table.scan(now).overdue_holds(lock);
+            (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned, overdue)
         };
-        let (view, plain_key, done, is_owned) = self.replica.read(consistency, read).await?;
+        let (view, plain_key, done, is_owned, overdue) = self.replica.read(consistency, read).await?;
         let redis_waiters = Box::pin(self.redis_clients.current_waiters(&self.replica, lock)).await;
         let shown = answers::lock(&view, plain_key, &redis_waiters, consistency);
         let mut why = sentence(&view, plain_key, shown.redis_waiting);
+        match overdue {
+            0 => {}
+            1 => why.push_str(" A renewal is overdue: its holder may be dead or cut off."),
+            _ => why
+                .push_str(&format!(" {overdue} renewals are overdue: their holders may be dead or cut off.")),
+        }
         if !is_owned {
             why.insert_str(0, "This cluster does not own the name, so ask the one that does. Here: ");
         }

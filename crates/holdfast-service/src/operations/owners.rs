@@ -229,6 +229,7 @@ async fn unless_over<T>(call: impl Future<Output = Result<T, CallFailure>>) -> S
 }
 
 fn no_such_session() -> ServiceError {
-    let detail = "No open session has this id: it is over, or never was. See GET /v1/sessions for those that are open.";
+    let detail = "No open session has this id: it is over, or never was. \
+                  See `holdfast session list` or GET /v1/sessions for those that are open.";
     ServiceError::new(ErrorCode::SessionNotFound, detail)
 }

@@ -11,7 +11,7 @@ use holdfast_redis::Reply;
 use super::caller::RedisCaller;
 use super::state::{RedisService, is_warning_due};
 use super::step::Step;
-use crate::redis_clients::RefusedTake;
+use crate::redis_clients::{Blocker, RefusedTake};
 
 /// A value of this length is taken for a random token.
 const TOKEN_LEN_MIN: usize = 16;
@@ -48,21 +48,25 @@ impl TakeCounts {
         }
         let Some((name, values)) = refused_take(step, reply) else { return };
         let Ok(key) = Key::new(db, name) else { return };
-        match (draft.peek(&key), draft.taker(&key)) {
-            (Found::Locked, _) => {}
+        let token = values.iter().find(|value| value.len() >= TOKEN_LEN_MIN);
+        let blocker = match (draft.peek(&key), draft.taker(&key)) {
+            (Found::Locked, _) => Blocker::NativeLock,
             (Found::Value(value), Some((_, connection, age_ms))) => {
                 let is_repeated = matches!(&value, Value::String(held)
                     if held.len() >= TOKEN_LEN_MIN && values.iter().any(|value| **value == **held));
                 if is_repeated && age_ms < REDLOCK_WINDOW_MS && !matches!(reply, Reply::Integer(1..)) {
                     self.repeated = Some((key.clone(), connection));
                 }
+                Blocker::Take { age: Duration::from_millis(age_ms) }
+            }
+            // A cache that adds its value again is no poller.
+            (Found::Value(Value::String(held)), None) if token.is_some_and(|token| **token != *held) => {
+                Blocker::PlainKey
             }
             (Found::Absent | Found::Value(_), _) => return,
-        }
-        let held_for = draft.taker(&key).map(|(.., age_ms)| Duration::from_millis(age_ms));
-        let token = values.iter().find(|value| value.len() >= TOKEN_LEN_MIN);
+        };
         let token = token.map(|token| BuildHasherDefault::<DefaultHasher>::new().hash_one(token));
-        self.refused.push(RefusedTake { key, token, held_for });
+        self.refused.push(RefusedTake { key, token, blocker });
     }
 }
 
@@ -91,9 +95,12 @@ impl RedisService {
         let clients = &self.service.redis_clients;
         for take in &takes.refused {
             let name = take.key.display_name();
+            clients.pollers.refused(&name, take, owner, *connection);
+            if take.blocker == Blocker::PlainKey {
+                continue;
+            }
             count(&take.key, Some(ErrorCode::Held));
             self.service.count_refusal(&name, owner);
-            clients.pollers.refused(&name, take, owner, *connection);
             clients.sleepers.refused(&name, &take.key, owner, *connection);
         }
         for key in &takes.granted {

@@ -1,6 +1,7 @@
 //! The clients of this node that repeat a refused take.
 
 use std::collections::{BTreeMap, HashMap};
+use std::hash::BuildHasher;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use tokio::time::Instant;
 
 use super::{lock, ms_since, selected};
 
-/// Two takes that are further apart are two attempts.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// Two takes that are further apart are two attempts. A client that sleeps for 5 s between them fits.
+const PAUSE_MAX: Duration = Duration::from_secs(6);
 /// A poller has given up when it has been quiet for twice its last pause, and this time.
 const GRACE: Duration = Duration::from_secs(1);
 /// A client that is about to sleep makes up to so many takes.
@@ -25,8 +26,18 @@ pub(crate) struct RefusedTake {
     pub(crate) key: Key,
     /// A hash of its value, if that is long enough to be random.
     pub(crate) token: Option<u64>,
-    /// The age of the take that holds the lock, if a take does.
-    pub(crate) held_for: Option<Duration>,
+    pub(crate) blocker: Blocker,
+}
+
+/// What has refused a take.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Blocker {
+    NativeLock,
+    Take {
+        age: Duration,
+    },
+    /// Counters and caches use `SET NX` on such keys all the time. Only a repeated token shows that a lock is meant.
+    PlainKey,
 }
 
 #[derive(Default)]
@@ -42,6 +53,7 @@ struct Table {
 /// Most libraries repeat their token, on any connection of their pool. Others are known by their connection.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Identity {
+    /// A hash of the token and the owner.
     Token(u64),
     Connection(u64),
 }
@@ -62,6 +74,7 @@ impl Pollers {
             return;
         }
         let attempts = locks.entry(name.clone()).or_default();
+        let token = take.token.map(|token| attempts.hasher().hash_one((token, owner.as_str())));
         let now = Instant::now();
         let mut repeats = |identity, pause_max| {
             if let Some(known) = attempts.get_mut(&identity).filter(|known| now - known.last_at <= pause_max)
@@ -88,12 +101,17 @@ impl Pollers {
             }
             false
         };
-        if take.token.is_some_and(|token| repeats(Identity::Token(token), PAUSE_MAX)) {
+        if token.is_some_and(|token| repeats(Identity::Token(token), PAUSE_MAX)) {
             attempts.remove(&Identity::Connection(connection));
-        } else {
-            // Whoever loses one race after another, each time to a new hold, does not wait.
-            repeats(Identity::Connection(connection), take.held_for.unwrap_or(PAUSE_MAX).min(PAUSE_MAX));
+            return;
         }
+        let pause_max = match take.blocker {
+            Blocker::NativeLock => PAUSE_MAX,
+            // Whoever loses one race after another, each time to a new hold, does not wait.
+            Blocker::Take { age } => age.min(PAUSE_MAX),
+            Blocker::PlainKey => return,
+        };
+        repeats(Identity::Connection(connection), pause_max);
     }
 
     /// The connection has got the lock, or has begun to sleep.

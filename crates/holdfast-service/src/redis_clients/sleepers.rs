@@ -14,6 +14,7 @@ use super::{lock, ms_since, selected};
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
 /// How many of the latest refusals, and of the latest sleeps, are remembered.
 const RECENT_MAX: usize = 512;
+const LOCK_WORDS: [&[u8]; 3] = [b"lock", b"locks", b"mutex"];
 
 /// The list or the channel on which a client sleeps.
 pub(crate) struct Signal<'a> {
@@ -45,6 +46,17 @@ impl Signal<'_> {
                 && !name[at + part.len()..].starts_with(char::is_alphanumeric)
         })
     }
+
+    /// Whether this name has the key's words, but another in place of `lock`, as `signal:report` for `lock:report`.
+    fn resembles(&self, key: &Key) -> bool {
+        let own: BTreeSet<_> = words(self.name).collect();
+        let subject: BTreeSet<_> = words(key.name()).filter(|word| !LOCK_WORDS.contains(word)).collect();
+        !subject.is_empty() && subject.len() < own.len() && subject.is_subset(&own)
+    }
+}
+
+fn words(name: &[u8]) -> impl Iterator<Item = &[u8]> {
+    name.split(u8::is_ascii_punctuation).filter(|word| !word.is_empty())
 }
 
 #[derive(Default)]
@@ -248,7 +260,7 @@ impl Table {
             return Some((key.clone(), evidence));
         }
         let last = self.refusals.iter().find(|refusal| refusal.connection == connection)?;
-        Some((last.key.clone(), Evidence::Refusal(None)))
+        signal.resembles(&last.key).then(|| (last.key.clone(), Evidence::Refusal(None)))
     }
 }
 

@@ -1,5 +1,7 @@
 //! `holdfast force-release-all`: ends what a dead client holds and waits for.
 
+use std::net::IpAddr;
+
 use clap::Args;
 use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
 use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHolds, OwnerReleased};
@@ -7,7 +9,7 @@ use holdfast_client::{Answer, CallError, Client};
 
 use super::force::InterventionArgs;
 use crate::api::{ClientArgs, OutputArgs, answer, client, given};
-use crate::output::exit::{DENIED, Failure};
+use crate::output::exit::{DENIED, Failure, note};
 use crate::output::print::{row, table};
 
 #[derive(Debug, Args)]
@@ -34,6 +36,9 @@ pub(crate) struct ForceReleaseAllArgs {
 
 pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failure> {
     let (client, prefix) = (client(&args.client)?, given(args.prefix.clone()));
+    if args.owner.parse::<IpAddr>().is_ok() {
+        note(&format!("the Redis clients at this address are another owner: redis@{}", args.owner));
+    }
     if args.dry_run {
         return answer(client.holds_of(&args.owner, prefix.as_deref()), &args.output, preview);
     }
