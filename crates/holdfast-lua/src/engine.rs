@@ -125,6 +125,18 @@ impl Engine {
         Outcome { must_close: run.time > 2 * LONG_BUDGET, ..outcome }
     }
 
+    /// Runs `pipeline`, which calls [`Engine::eval`] several times, with one trip to the quick thread for all of them.
+    ///
+    /// It begins on that thread, so it must use no runtime. After about a millisecond, or at the first script that is
+    /// not quick, it gives up its turn and goes on like any other caller.
+    pub async fn run_pipeline<T: Send + 'static>(
+        &self,
+        caller: &str,
+        pipeline: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        self.quick.in_one_turn(caller, pipeline).await
+    }
+
     async fn schedule(&self, job: &mut ScriptJob<'_>) -> Option<Run> {
         let mut run = None;
         if job.script.is_quick() {

@@ -1,32 +1,48 @@
 //! A thread with a sandbox. Callers take turns at it, so one with many connections delays another by one job.
 
+use std::cell::RefCell;
 use std::collections::{HashMap, VecDeque};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::rc::Rc;
 use std::sync::mpsc;
+use std::task::{Context, Poll, Waker};
+use std::thread::{self, ThreadId};
+use std::time::Duration;
 
 use futures_channel::oneshot;
 
+use crate::budget::Budget;
 use crate::sandbox::Sandbox;
 
 /// Deeply nested text overflows a small stack in the compiler.
 const STACK_BYTES: usize = 8 * 1_024 * 1_024;
+/// A turn begins no further call after this much processor time.
+const TURN_TIME: Duration = Duration::from_micros(500);
 
-type Job = Box<dyn FnOnce(&Sandbox) + Send>;
+type Job = Box<dyn FnOnce(&Rc<Sandbox>) + Send>;
 
-/// Its queue has one job for each connection that waits, with the hash of the job's caller.
+thread_local! {
+    /// Set while this thread polls a future for [`Worker::in_one_turn`].
+    static TURN: RefCell<Option<(Rc<Sandbox>, Budget)>> = const { RefCell::new(None) };
+}
+
 #[derive(Clone, Debug)]
-pub(crate) struct Worker(mpsc::Sender<(u64, Job)>);
+pub(crate) struct Worker {
+    /// One job for each connection that waits, with the hash of the job's caller.
+    queue: mpsc::Sender<(u64, Job)>,
+    thread: ThreadId,
+}
 
 impl Worker {
     pub(crate) fn start(name: &str) -> io::Result<Self> {
-        let (sender, jobs) = mpsc::channel();
-        std::thread::Builder::new()
+        let (queue, jobs) = mpsc::channel();
+        let handle = thread::Builder::new()
             .name(name.to_owned())
             .stack_size(STACK_BYTES)
             .spawn(move || serve(&jobs))?;
-        Ok(Self(sender))
+        Ok(Self { queue, thread: handle.thread().id() })
     }
 
     /// Runs `work` on the thread. If this future is dropped first, the work is skipped.
@@ -35,8 +51,44 @@ impl Worker {
         caller: &str,
         work: impl FnOnce(&Sandbox) -> T + Send + 'static,
     ) -> T {
+        if let Some(sandbox) = self.sandbox_of_current_turn() {
+            return work(&sandbox);
+        }
+        self.enqueue(caller, move |sandbox| work(sandbox)).await
+    }
+
+    /// Polls `work` once on the thread, so that its calls need no trip each. What is left of it then goes on here.
+    pub(crate) async fn in_one_turn<T: Send + 'static>(
+        &self,
+        caller: &str,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let mut work = Box::pin(work);
+        let turn = move |sandbox: &Rc<Sandbox>| {
+            TURN.set(Some((sandbox.clone(), Budget::start(TURN_TIME))));
+            let polled = work.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+            (polled, work)
+        };
+        match self.enqueue(caller, turn).await {
+            (Poll::Ready(result), _) => result,
+            (Poll::Pending, rest) => rest.await,
+        }
+    }
+
+    fn sandbox_of_current_turn(&self) -> Option<Rc<Sandbox>> {
+        TURN.with_borrow_mut(|turn| {
+            let (sandbox, budget) = turn.as_mut()?;
+            (thread::current().id() == self.thread && !budget.is_spent()).then(|| sandbox.clone())
+        })
+    }
+
+    async fn enqueue<T: Send + 'static>(
+        &self,
+        caller: &str,
+        work: impl FnOnce(&Rc<Sandbox>) -> T + Send + 'static,
+    ) -> T {
         let (sender, result) = oneshot::channel();
-        let job = move |sandbox: &Sandbox| {
+        let job = move |sandbox: &Rc<Sandbox>| {
             if !sender.is_canceled() {
                 // The caller may have gone meanwhile.
                 let _ = sender.send(work(sandbox));
@@ -44,13 +96,13 @@ impl Worker {
         };
         let mut hasher = DefaultHasher::new();
         caller.hash(&mut hasher);
-        self.0.send((hasher.finish(), Box::new(job))).expect("the thread lives as long as its sender");
+        self.queue.send((hasher.finish(), Box::new(job))).expect("the thread lives as long as its sender");
         result.await.expect("the thread answers every caller that waits")
     }
 }
 
 fn serve(jobs: &mpsc::Receiver<(u64, Job)>) {
-    let new_sandbox = || Sandbox::new().expect("the sandbox is made of fixed text, without a limit");
+    let new_sandbox = || Rc::new(Sandbox::new().expect("the sandbox is made of fixed text, without a limit"));
     let mut sandbox = new_sandbox();
     let mut waiting = RoundRobin::new();
     loop {
@@ -62,6 +114,7 @@ fn serve(jobs: &mpsc::Receiver<(u64, Job)>) {
         if catch_unwind(AssertUnwindSafe(|| job(&sandbox))).is_err() {
             sandbox = new_sandbox();
         }
+        TURN.set(None);
     }
 }
 

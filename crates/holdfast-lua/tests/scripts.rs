@@ -259,3 +259,36 @@ async fn a_quick_script_runs_while_an_unknown_one_blocks_its_thread() {
     assert_eq!(client.run(&renewal, "").await, Reply::Integer(1));
     gate.wait();
 }
+
+#[tokio::test]
+async fn a_pipeline_goes_on_in_order_after_a_script_that_runs_away() {
+    let mut client = Client::new();
+    let text = "local n = redis.call('incr', 'n') while ARGV[1] == 'loop' do end return n";
+    let script = client.compile(text).await.unwrap();
+    client.run(&script, "").await;
+    let engine = client.engine.clone();
+    let pipeline = async move {
+        [client.run(&script, "").await, client.run(&script, "loop").await, client.run(&script, "").await]
+    };
+    let [first, runaway, last] = engine.run_pipeline("a", pipeline).await;
+    assert_eq!((first, runaway.is_error(), last), (Reply::Integer(2), true, Reply::Integer(3)));
+}
+
+#[tokio::test]
+async fn an_endless_pipeline_lets_other_callers_take_their_turns() {
+    let mut client = Client::new();
+    let script = client.compile("return 1").await.unwrap();
+    client.run(&script, "").await;
+    let (mut other, same) = (client.clone(), script.clone());
+    let engine = client.engine.clone();
+    let endless = async move {
+        loop {
+            other.run(&same, "").await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = engine.run_pipeline("other", endless) => unreachable!(),
+        reply = client.run(&script, "") => assert_eq!(reply, Reply::Integer(1)),
+    }
+}

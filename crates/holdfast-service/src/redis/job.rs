@@ -1,5 +1,6 @@
 //! Runs the commands that one connection has sent together on a draft: a batch or a transaction.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -85,6 +86,18 @@ impl Job {
         }
     }
 
+    fn has_several_scripts(&self) -> bool {
+        self.steps.iter().filter(|step| step.script.is_some()).count() > 1
+    }
+
+    /// In whose queue the job waits for a script thread. Anonymous jobs share one only if they run the same commands.
+    fn script_queue(&self) -> String {
+        match self.call.caller_name() {
+            Some(caller) => caller.to_owned(),
+            None => String::from_iter(self.steps.iter().map(Step::name).collect::<BTreeSet<_>>()),
+        }
+    }
+
     /// Renewals and releases are never throttled. Some clients release by `WATCH`, `GET` and a transaction.
     fn is_rate_limited(&self, draft: &Draft, first: &Step, start: Checkpoint) -> bool {
         let command = first.request.command;
@@ -107,8 +120,11 @@ pub(super) fn is_own_take(draft: &Draft, key: &Key, call: &KeyCall) -> bool {
 
 impl RedisService {
     /// None if the job is too heavy for this extent. It then has no effect.
-    pub(super) async fn run_job(&self, draft: &mut Draft, job: &Job, extent: Extent) -> Option<Done> {
+    pub(super) async fn run_job(&self, draft: &mut Draft, job: &Arc<Job>, extent: Extent) -> Option<Done> {
         let mut done = match &job.grouping {
+            Grouping::Batch { .. } if extent == Extent::Light && job.has_several_scripts() => {
+                Box::pin(self.run_each_in_one_trip(draft, job)).await?
+            }
             Grouping::Batch { .. } => self.run_each(draft, job, extent).await?,
             Grouping::Transaction(_) => self.run_unit(draft, job, &job.steps, extent).await?,
         };
@@ -120,6 +136,20 @@ impl RedisService {
             _ => Taking::AmongOther,
         });
         Some(done)
+    }
+
+    async fn run_each_in_one_trip(&self, draft: &mut Draft, job: &Arc<Job>) -> Option<Done> {
+        let queue = job.script_queue();
+        let service = self.this.upgrade().expect("the caller holds the service");
+        let job = job.clone();
+        let mut copy = draft.fork();
+        let pipeline = async move {
+            let done = service.run_each(&mut copy, &job, Extent::Light).await;
+            (copy, done)
+        };
+        let (changed, done) = self.engine.run_pipeline(&queue, pipeline).await;
+        *draft = changed;
+        done
     }
 
     async fn run_each(&self, draft: &mut Draft, job: &Job, extent: Extent) -> Option<Done> {

@@ -49,7 +49,9 @@ impl RedisService {
         let replica = service.replica.clone();
         let clients = service.redis_clients.clone();
         replica.answer_peers(Arc::new(move |question| clients.answer(question).unwrap_or_default()));
-        Ok(Arc::new(Self {
+        let engine = Engine::start()?;
+        Ok(Arc::new_cyclic(|this| Self {
+            this: this.clone(),
             peers: Peers::new(
                 replica,
                 options.addresses.clone(),
@@ -60,7 +62,7 @@ impl RedisService {
             crowds: Default::default(),
             next_heavy_start: Instant::now().into(),
             unread: Default::default(),
-            engine: Engine::start()?,
+            engine,
             messages: messages.into(),
             is_cut_off: AtomicBool::new(false),
             sentinel_channels: Arc::default(),

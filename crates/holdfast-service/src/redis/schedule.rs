@@ -98,7 +98,7 @@ impl RedisService {
         timeout_at(deadline - 2 * COMMIT_TIME_MIN, turn).await.map_err(busy)
     }
 
-    async fn commit_heavy(&self, job: &Job) -> Result<Done, TransactFailure> {
+    async fn commit_heavy(&self, job: &Arc<Job>) -> Result<Done, TransactFailure> {
         let mut next_start = self.heavy_turn(job.deadline).await?;
         let run = |mut draft: Draft| async move {
             let done = self

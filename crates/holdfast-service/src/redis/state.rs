@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use holdfast_lua::Engine;
@@ -39,6 +39,8 @@ pub(super) struct Master {
 
 /// The service behind the Redis port and the Sentinel port of one node.
 pub struct RedisService {
+    /// For work that moves to a script thread.
+    pub(super) this: Weak<Self>,
     pub(super) service: Arc<Service>,
     pub(super) options: RedisOptions,
     pub(super) engine: Engine,

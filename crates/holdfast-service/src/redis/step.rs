@@ -24,6 +24,16 @@ pub(super) struct Step {
     receivers_elsewhere: i64,
 }
 
+impl Step {
+    /// The hash of its script, or else the name of its command.
+    pub(super) fn name(&self) -> &str {
+        match &self.script {
+            Some(Ok((cached, _))) => cached.script.sha(),
+            Some(Err(_)) | None => self.request.command.name,
+        }
+    }
+}
+
 impl RedisService {
     /// Answers `PING`, `ECHO` or `SELECT`.
     pub fn run_stateless(&self, caller: &mut RedisCaller, args: &[Bytes]) -> Reply {
