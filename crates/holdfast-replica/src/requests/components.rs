@@ -90,18 +90,18 @@ impl<R: Runtime> Components<R> {
     /// Refuses new holds and sessions in a split brain, and while disk space is short.
     pub(crate) fn check_may_add_state(&self) -> Result<(), Unanswered> {
         self.other_clusters.check_grants()?;
-        match self.storage.space.is_short() {
-            true => Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node.id))),
-            false => Ok(()),
+        if self.storage.space.is_short() {
+            return Err(Unanswered::NoSpace(format!("node {} has nearly none left", self.node.id)));
         }
+        Ok(())
     }
 
     /// Refuses all writes at a leader whose disk is full.
     pub(crate) fn check_disk_not_full(&self) -> Result<(), Unanswered> {
-        match self.storage.space.is_full() && self.consensus.leadership.leading().is_some() {
-            true => Err(Unanswered::NoSpace(format!("node {} leads and has none left", self.node.id))),
-            false => Ok(()),
+        if self.storage.space.is_full() && self.consensus.leadership.leading().is_some() {
+            return Err(Unanswered::NoSpace(format!("node {} leads and has none left", self.node.id)));
         }
+        Ok(())
     }
 
     /// Why the replica has failed. Prefers the root cause.
