@@ -1,0 +1,50 @@
+"""Prints how long a take-over and a hand-back of many keys pause a client, and what the dry run had estimated."""
+
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+from moves import Move
+
+KEYS = 10_000
+ROUNDS = 3
+
+
+def longest_command_ms(client, switch):
+    done = threading.Event()
+
+    def probe():
+        longest_s = 0
+        while not done.wait(0.001):
+            begun = time.monotonic()
+            client.incr("lock:fence")
+            longest_s = max(longest_s, time.monotonic() - begun)
+        return round(longest_s * 1000)
+
+    with ThreadPoolExecutor() as threads:
+        longest_ms = threads.submit(probe)
+        try:
+            switch()
+        finally:
+            done.set()
+        return longest_ms.result()
+
+
+def main():
+    print("| estimate, ms | take-over, ms | hand-back, ms |")
+    for _ in range(ROUNDS):
+        with Move() as move:
+            move.start()
+            takes = move.client(move.old.address).pipeline(transaction=False)
+            for number in range(KEYS):
+                takes.set(f"lock:{number}", f"{number:032}", px=600_000)
+            takes.execute()
+            client = move.client(move.ports[move.leader_index() - 1])
+            estimate_ms = move.take_over("--dry-run", "--observe=0s")["pause_ms"]
+            take_over_ms = longest_command_ms(client, move.take_over)
+            assert client.dbsize() == KEYS + 1
+            print(f"| {estimate_ms} | {take_over_ms} | {longest_command_ms(client, move.hand_back)} |")
+
+
+if __name__ == "__main__":
+    main()
