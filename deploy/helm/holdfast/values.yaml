@@ -94,10 +94,10 @@ backup:
   cronJob:
     enabled: false
     schedule: "17 * * * *"
-    # An image with /bin/sh and your tool. Default: that of the nodes.
+    # An image with your tool, /bin/sh and date. If its sh lacks pipefail, it needs bash too. Default: that of the nodes.
     image: ""
     # A shell script, like `rclone rcat "s3:backups/$BACKUP_NAME"`. It gets the backup on standard input.
-    # If /bin/sh lacks pipefail, as that of the default image does, only the last command of a pipe can fail the job.
+    # It runs with `set -e -o pipefail`.
     command: ""
     # A Secret with a certificate that has the right `admin`. Default: the operator's, which only cert-manager renews.
     certSecret: ""

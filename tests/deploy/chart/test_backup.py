@@ -1,11 +1,18 @@
 """The manual's CronJob stores a backup at a real S3 server, SeaweedFS, and a new cluster starts from it."""
 
 import json
+import shutil
 from subprocess import DEVNULL
 
 from cluster import ROOT, eventually
 from control_plane import free_ports
 from kubelet import KubeletTest
+
+# Like the dash of Debian 12, whichever shell this machine has.
+SH_WITHOUT_PIPEFAIL = """#!/bin/sh
+case "$*" in *pipefail*) exit 2 ;; esac
+exec /bin/sh "$@"
+"""
 
 
 class Backup(KubeletTest):
@@ -67,3 +74,32 @@ class Backup(KubeletTest):
         self.helm(f"{values},backup.cronJob.certSecret=holdfast-client")
         done = self.run_job("refused")
         self.assertEqual((done.returncode, done.stdout), (77, ""))
+
+    def test_a_failed_pipe_fails_the_job_with_any_shell(self):
+        self.make_certs()
+        self.helm("backup.cronJob.enabled=true,backup.cronJob.command=(cat; exit $STATUS) | cat")
+        self.kubectl("create", "job", "piped", "--from=cronjob/holdfast-backup")
+        pod = self.pending_pod("piped")
+        command, _ = self.local_process(pod, pod["spec"]["containers"][0])
+        (self.mount(pod, {"name": "scratch"}) / "backup").write_text("locks")
+        tools = self.folder / "bin"
+        for tool in ["cat", "date", "bash"]:
+            (tools / tool).symlink_to(shutil.which(tool))
+        (tools / "sh").write_text(SH_WITHOUT_PIPEFAIL)
+        (tools / "sh").chmod(0o755)
+
+        def assert_ends_like_the_pipes_first_command():
+            for status in [0, 3]:
+                done = self.try_here(*command, env={"PATH": tools, "STATUS": str(status)})
+                self.assertEqual((done.returncode, done.stdout), (status, "locks"), done.stderr)
+
+        assert_ends_like_the_pipes_first_command()
+
+        (tools / "bash").unlink()
+        done = self.try_here(*command, env={"PATH": tools, "STATUS": "0"})
+        self.assertEqual((done.returncode, done.stdout), (1, ""))
+        self.assertIn("an image that has bash", done.stderr)
+
+        (tools / "sh").unlink()
+        (tools / "sh").symlink_to(shutil.which("bash"))
+        assert_ends_like_the_pipes_first_command()

@@ -40,11 +40,17 @@ spec:
               command: [/bin/sh, -ec]
               args:
                 - |
-                  if (set -o pipefail) 2>/dev/null; then set -o pipefail; fi
-                  export BACKUP_NAME="{{ $name }}-$(date -u +%Y%m%dT%H%M%SZ).hfbackup" BACKUP_FILE=/scratch/backup
-                  exec <"$BACKUP_FILE"
-                  {{- /* Kubernetes turns $$ into $. */}}
-                  {{- $job.command | replace "$$" "$$$$" | nindent 18 }}
+                  now=$(date -u +%Y%m%dT%H%M%SZ)
+                  export BACKUP_NAME="{{ $name }}-$now.hfbackup" BACKUP_FILE=/scratch/backup
+                  for shell in sh 'bash --posix'; do
+                    if $shell -o pipefail -c : 2>/dev/null; then exec $shell -e -o pipefail -c "$1" <"$BACKUP_FILE"; fi
+                  done
+                  echo 'No backup was stored: without pipefail, a failed upload could pass for a success.' \
+                    'Set backup.cronJob.image to an image that has bash, or whose sh has pipefail.' >&2
+                  exit 1
+                - upload
+                {{- /* Kubernetes turns $$ into $. */}}
+                - {{ $job.command | replace "$$" "$$$$" | toJson }}
               env:
                 - {name: HOME, value: /tmp}
                 {{- with $job.env }}
