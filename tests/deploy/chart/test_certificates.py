@@ -16,6 +16,41 @@ class Certificates(KubeletTest):
         self.assertEqual((done.returncode, done.stdout), (1, ""))
         self.assertIn(text, done.stderr)
 
+    def secrets_without_context(self, folder):
+        variables = {"PATH": self.variables["PATH"], "KUBECONFIG": self.folder / "no-kubeconfig"}
+        return self.run_here(MAKE_CERTS, self.namespace, folder, env=variables)
+
+    def assert_cannot_be_applied(self, secrets):
+        before = self.get("secrets")["items"]
+        for verb in [["apply"], ["apply", "--server-side", "--force-conflicts"], ["replace"]]:
+            self.assertIn("field is immutable", self.call("kubectl", *verb, "--filename=-", stdin=secrets).stderr)
+        self.assertEqual(self.get("secrets")["items"], before)
+
+    def assert_only_its_folder_renews_without_context(self):
+        self.kubectl("apply", "--filename=-", stdin=self.secrets_without_context("ca"))
+        # The second run finds the CA that the first has made.
+        for _ in range(2):
+            self.assert_cannot_be_applied(self.secrets_without_context("other"))
+        before = self.secret("holdfast-client")
+        self.run_here("holdfast", "certs", "renew", "ca", "--all", "--ca=ca")
+        self.kubectl("apply", "--filename=-", stdin=self.secrets_without_context("ca"))
+        self.assertNotEqual(self.secret("holdfast-client")["tls.crt"], before["tls.crt"])
+
+    def test_output_that_is_applied_later_replaces_no_ca(self):
+        saved = self.run_here(MAKE_CERTS, self.namespace, "early")
+        self.assert_only_its_folder_renews_without_context()
+        self.assert_cannot_be_applied(saved)
+
+    def test_the_secrets_of_a_released_folder_stay_renewable_and_refuse_a_new_ca(self):
+        self.run_here("holdfast", "certs", "ca", "--ca=ca")
+        self.assert_only_its_folder_renews_without_context()
+        self.assertEqual(self.get("secret", "holdfast-node")["type"], "kubernetes.io/tls")
+
+    def test_a_folder_that_has_lost_its_type_renews_with_that_of_the_cluster(self):
+        self.make_certs()
+        (self.folder / "ca/secret-type").unlink()
+        self.make_certs()
+
     def test_make_certs_renews_only_with_the_clusters_ca(self):
         self.run_here(MAKE_CERTS, self.namespace, "other")
         self.make_certs()
