@@ -1,9 +1,10 @@
 """deploy/kubernetes/replace-volume, with three real nodes."""
 
+import re
 import shutil
 from subprocess import PIPE, STDOUT
 
-from cluster import ROOT, eventually
+from cluster import CHART, ROOT, eventually
 from control_plane import PATIENCE_S
 from kubelet import KubeletTest
 
@@ -77,3 +78,31 @@ class ReplaceVolume(KubeletTest):
         self.lose("holdfast-2")
         self.assertEqual(self.try_here(*self.command).returncode, 1)
         self.assertEqual(self.claim(), before)
+
+    def test_an_expired_folder_gives_way_to_the_secret(self):
+        folder = f"certs/kubernetes-{self.namespace}/operator"
+        self.run_here("holdfast", "certs", "operator", "operator", "--ca=ca", f"--out={folder}", "--valid-for=1s")
+        self.helm()
+        self.start_nodes(3)
+        whoami = ["holdfast", "whoami", f"--endpoints=https://{self.address()}", f"--certs={folder}"]
+        eventually("the certificate has expired", lambda: self.try_here(*whoami).returncode != 0)
+        self.kubectl("delete", "secret", "holdfast-operator")
+        self.set_ready("holdfast-1", False)
+        self.assertRegex(self.try_here(*self.command).stderr, f"with {folder}: .*expired")
+
+        self.make_certs()
+        self.assert_replaced_by(4)
+
+    def test_a_subchart_is_sent_to_steps_that_the_manual_has(self):
+        parent = self.folder / "parent"
+        shutil.copytree(CHART, parent / "charts/holdfast")
+        (parent / "Chart.yaml").write_text("{apiVersion: v2, name: holdfast, version: 1.0.0}")
+        self.output(self.call("helm", "install", "--no-hooks", "holdfast", parent))
+        self.wait_for_pods(3)
+        self.set_ready("holdfast-0", True)
+        self.assertIn("docs/operate/kubernetes.md#replace-a-volume-by-hand", self.try_here(*self.command).stderr)
+
+        steps = (ROOT / "docs/operate/kubernetes.md").read_text().split("# Replace a volume by hand\n")[1]
+        value = re.search(r"`(\S*nodeIds\S*)`", steps)[1]
+        self.output(self.call("helm", "upgrade", "--no-hooks", "holdfast", parent, f"--set={value}"))
+        self.assertIn("node_id = 4", self.get("configmap", "holdfast")["data"]["holdfast-1.toml"])
