@@ -48,6 +48,8 @@ tls:
   operatorSecret: ""
   certManager:
     # Lets cert-manager write these Secrets. Otherwise you do, for example with deploy/kubernetes/make-certs.
+    # Turning it on later, or changing issuerRef, may replace the CA. Under Argo CD and `helm template` NOTHING REFUSES THAT:
+    # see docs/operate/kubernetes.md#with-argo-cd-or-helm-template.
     enabled: false
     # Like {name: my-ca, kind: ClusterIssuer}. Default: a new CA for this cluster alone.
     issuerRef: {}

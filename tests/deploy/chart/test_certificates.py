@@ -91,3 +91,15 @@ class Certificates(KubeletTest):
         self.make_certs()
         self.kubectl("annotate", "secrets", "--all", "cert-manager.io/issuer-name=holdfast-ca", "cert-manager.io/issuer-group=")
         self.helm(MANAGER)
+
+    def test_the_manuals_check_for_argo_cd_refuses_a_switch_without_a_release(self):
+        section = (ROOT / "docs/operate/kubernetes.md").read_text().split("## With Argo CD")[1]
+        check = ["sh", "-c", section.split("```")[1].removeprefix("sh")]
+        self.variables["HELM_NAMESPACE"] = self.namespace
+        (self.folder / "deploy").symlink_to(ROOT / "deploy")
+        self.make_certs()
+        self.kubectl("apply", "--filename", ROOT / "deploy/kubernetes")
+        (self.folder / "values.yaml").write_text("{}")
+        self.run_here(*check)
+        (self.folder / "values.yaml").write_text("tls: {certManager: {enabled: true}}")
+        self.assertIn("allowSwitchTo=holdfast-ca", self.try_here(*check).stderr)
