@@ -41,13 +41,13 @@ class Certificates(KubeletTest):
         self.assert_only_its_folder_renews_without_context()
         self.assert_cannot_be_applied(saved)
 
-    def test_the_secrets_of_a_released_folder_stay_renewable_and_refuse_a_new_ca(self):
-        self.run_here("holdfast", "certs", "ca", "--ca=ca")
+    def test_secrets_that_were_made_with_a_context_refuse_a_ca_that_is_made_offline(self):
+        self.make_certs()
         self.assert_only_its_folder_renews_without_context()
         self.assertEqual(self.get("secret", "holdfast-node")["type"], "kubernetes.io/tls")
 
     def test_a_folder_that_has_lost_its_type_renews_with_that_of_the_cluster(self):
-        self.make_certs()
+        self.kubectl("apply", "--filename=-", stdin=self.secrets_without_context("ca"))
         (self.folder / "ca/secret-type").unlink()
         self.make_certs()
 
