@@ -44,6 +44,8 @@ pub(crate) async fn run(worst: Vec<Input>) {
     }
     let large = Request::transaction((0..8).map(|at| format!("SET large:{at} {}", "v".repeat(60_000))));
     bench.measure("900 connections that write 480 KB", bench.repeat(&large, 900)).await;
+    let holders = Request::Get("/v1/locks/shared".into());
+    bench.measure("900 connections that read a lock with 2,048 holders", bench.repeat(&holders, 900)).await;
     bench.prepare_expiry_of_leases().await;
     bench.measure("100,000 leases that end at once", sleep(DURATION)).await;
     bench.prepare_expiry_of_keys().await;

@@ -9,6 +9,8 @@ mod leases;
 mod scene;
 mod search;
 
+use std::collections::BTreeSet;
+
 use clap::Parser;
 
 use crate::search::MEASURES;
@@ -31,6 +33,8 @@ struct Args {
 async fn main() {
     let args = Args::parse();
     let mut found = search::run(args.from..args.from + args.inputs).await;
+    let mut names = BTreeSet::new();
+    found.retain(|cost| names.insert(generator::input(cost.seed).name));
     let mut worst_seeds = Vec::new();
     for (name, measure) in MEASURES {
         found.sort_by_key(|cost| std::cmp::Reverse(measure(cost)));

@@ -2,6 +2,7 @@
 
 mod cluster_log;
 mod cluster_status;
+mod large_reads;
 mod refusals;
 mod scans;
 mod selection;
@@ -20,6 +21,7 @@ use self::cluster_log::ClusterLog;
 pub use self::cluster_log::Sample;
 pub(crate) use self::cluster_status::cluster_status;
 use self::cluster_status::node_report;
+use self::large_reads::LargeReads;
 use self::refusals::Refusals;
 use self::scans::Scans;
 pub use self::selection::Selection;
@@ -33,6 +35,7 @@ pub(crate) struct Overview {
     pub(crate) key_scans: Scans<(Vec<NameRange>, String), KeyPrefixes>,
     /// Those for the metrics, which must not wait for viewers.
     pub(crate) progress_scans: Scans<(), Vec<Progress>>,
+    pub(crate) large_reads: LargeReads,
     pub(crate) refusals: Refusals,
     pub(crate) cluster: watch::Sender<ClusterLog>,
     pub(crate) nodes: watch::Sender<Vec<NodeReport>>,

@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
 use holdfast_api::latest::JoinRequest;
+use holdfast_core::LockTable;
 use holdfast_replica::network::PeerStats;
 use holdfast_replica::requests::{Consistency, NodeStatus, Vitals, Warning};
 use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, open};
@@ -208,6 +209,17 @@ impl Service {
     /// Writes the last audit lines and stops the replica.
     pub async fn shutdown(&self) {
         tokio::join!(self.access.audit.flush(), self.replica.shutdown());
+    }
+
+    /// Delays a large read until it is its turn. `rows` estimates its size from this node's state.
+    pub(crate) async fn wait_to_read(
+        &self,
+        rows: impl FnOnce(&LockTable) -> usize + Send,
+    ) -> ServiceResult<()> {
+        // A stale read never waits. If it fails, the read itself says why.
+        let rows = self.replica.read(Consistency::Stale, |table, _| rows(table)).now_or_never();
+        let rows = rows.and_then(Result::ok).unwrap_or(0);
+        Ok(self.overview.large_reads.turn(rows).await?)
     }
 
     /// Runs a blocking read of the data directory on another thread.

@@ -113,9 +113,29 @@ impl LockTable {
         self.view_of(name, self.locks.get(name).map_or(&Lock::default(), |lock| lock), now)
     }
 
+    /// The cost of a lock's view, in rows. 256 bytes of metadata cost about as much as a row, and so does counting 64 waiters.
+    pub fn view_rows(&self, name: &LockName) -> usize {
+        let Some(lock) = self.locks.get(name) else { return 1 };
+        let holders: usize =
+            lock.holders.iter().map(|hold| 1 + hold.extras.metadata.as_json().len() / 256).sum();
+        holders.max(1) + lock.queue_len().min(WAITERS_LISTED_MAX) + lock.queue_len() / 64
+    }
+
+    /// The cost of [`LockTable::list`], in rows.
+    pub fn list_rows(&self, prefix: &str, after: Option<&str>, limit: usize) -> usize {
+        self.names_in_use(prefix, after, limit).iter().take(limit).map(|name| self.view_rows(name)).sum()
+    }
+
     /// Locks that somebody holds or waits for, or that are in a delay, whose names begin with `prefix` and come after `after`.
     pub fn list(&self, prefix: &str, after: Option<&str>, limit: usize, now: ClusterTime) -> LockPage {
-        let now = now.max(self.now);
+        let names = self.names_in_use(prefix, after, limit.saturating_add(1));
+        let locks: Vec<_> = names.iter().take(limit).map(|name| self.view(name, now)).collect();
+        let next = locks.last().filter(|_| names.len() > limit).map(|last| last.name.clone());
+        LockPage { locks, next, seq: self.counters.seq }
+    }
+
+    /// The first `len` names of locks, and the first `len` of takes.
+    fn names_in_use(&self, prefix: &str, after: Option<&str>, len: usize) -> BTreeSet<LockName> {
         let from = match after {
             Some(name) if name >= prefix => Bound::Excluded(name),
             _ => Bound::Included(prefix),
@@ -133,11 +153,7 @@ impl LockTable {
             .take_while(|take| take.name.starts_with(prefix))
             .filter(|take| last.replace(take.name) != Some(take.name))
             .map(|take| take.lock());
-        let len = limit.saturating_add(1);
-        let names: BTreeSet<_> = locks.take(len).chain(takes.take(len)).collect();
-        let locks: Vec<_> = names.iter().take(limit).map(|name| self.view(name, now)).collect();
-        let next = locks.last().filter(|_| names.len() > limit).map(|last| last.name.clone());
-        LockPage { locks, next, seq: self.counters.seq }
+        locks.take(len).chain(takes.take(len)).collect()
     }
 
     /// The fence of the exclusive holder, if there is one.

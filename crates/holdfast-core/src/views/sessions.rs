@@ -74,6 +74,11 @@ impl LockTable {
         SessionPage { sessions, next, seq: self.counters.seq }
     }
 
+    /// The cost of [`LockTable::session`], as for [`LockTable::view_rows`]. Four names count as one row.
+    pub fn session_rows(&self, id: SessionId) -> usize {
+        self.sessions.get(id).map_or(0, |_| self.sessions.len_of(id) / 4)
+    }
+
     /// How many sessions live.
     pub fn sessions_len(&self) -> u64 {
         self.sessions.live().len() as u64

@@ -59,6 +59,7 @@ impl Service {
         consistency: Consistency,
     ) -> ServiceResult<Election> {
         self.run(context, Operation::GetElection, Scope::Lock(election), || async move {
+            self.wait_to_read(|table| table.view_rows(election)).await?;
             let view = self.replica.read(consistency, |table, now| table.view(election, now)).await?;
             let leader =
                 view.holders.iter().find(|holder| holder.share == Share::Exclusive).map(|holder| Leader {

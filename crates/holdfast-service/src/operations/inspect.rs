@@ -47,6 +47,7 @@ impl Service {
     }
 
     async fn read_lock(&self, lock: &LockName, consistency: Consistency) -> ServiceResult<Lock> {
+        self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| (table.view(lock, now), table.plain_key(lock, now));
         let (view, plain_key) = self.replica.read(consistency, read).await?;
         Ok(answers::lock(&view, plain_key, &self.redis_clients.waiters(Some(lock)), consistency))
@@ -90,6 +91,7 @@ impl Service {
     }
 
     async fn read_why(&self, lock: &LockName, consistency: Consistency) -> ServiceResult<Why> {
+        self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
             let overdue = table.scan(now).overdue_holds(lock);

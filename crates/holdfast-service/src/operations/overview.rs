@@ -40,6 +40,7 @@ impl Service {
         self.run(context, Operation::ListLocks, Scope::Selection(selection), || async move {
             let (page, total) = match order {
                 ListOrder::Name(after) if criteria == Criteria::default() => {
+                    self.wait_to_read(|table| table.list_rows(selection.start(), after, limit)).await?;
                     let list = |table: &LockTable, now| table.list(selection.start(), after, limit, now);
                     let mut page = self.replica.read(consistency, list).await?;
                     if let Selection::Name(name) = selection {
@@ -136,6 +137,7 @@ impl Service {
 
     /// Reads those of the locks that are still in use. The scan before it has made this node catch up.
     async fn views(&self, names: &[LockName], now: ClusterTime) -> ServiceResult<Vec<LockView>> {
+        self.wait_to_read(|table| names.iter().map(|name| table.view_rows(name)).sum()).await?;
         let read = |table: &LockTable, _| names.iter().map(|name| table.view(name, now)).collect();
         let mut views: Vec<_> = self.replica.read(Consistency::Stale, read).await?;
         views.retain(|lock| !lock.holders.is_empty() || self.has_waiters(lock) || lock.delay_ms.is_some());
@@ -150,6 +152,7 @@ impl Service {
         consistency: Consistency,
     ) -> ServiceResult<LockDetails> {
         self.run(context, Operation::GetLockDetails, Scope::Lock(lock), || async move {
+            self.wait_to_read(|table| table.view_rows(lock)).await?;
             let read = |table: &LockTable, now| {
                 let options = [table.holder_options(lock), table.waiter_options(lock)];
                 (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), options)

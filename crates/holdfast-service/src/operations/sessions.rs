@@ -94,6 +94,7 @@ impl Service {
     ) -> ServiceResult<SessionInfo> {
         self.run(context, Operation::GetSession, Scope::Any, || async move {
             let id = parse_session_id(id).ok_or(Rejection::SessionNotFound)?;
+            self.wait_to_read(|table| table.session_rows(id)).await?;
             let detail = self.replica.read(consistency, |table, now| table.session(id, now)).await?;
             let detail =
                 detail.filter(|detail| self.may_see(context, detail)).ok_or(Rejection::SessionNotFound)?;
@@ -126,6 +127,7 @@ impl Service {
         consistency: Consistency,
     ) -> ServiceResult<SessionList> {
         self.run(context, Operation::ListSessions, Scope::Any, || async move {
+            self.wait_to_read(|table| limit.min(table.sessions_len() as usize)).await?;
             let mut page =
                 self.replica.read(consistency, |table, now| table.list_sessions(after, limit, now)).await?;
             if !self.may_read_all(context) {

@@ -149,6 +149,7 @@ impl Service {
     }
 
     async fn holders(&self, lock: &LockName) -> Result<Vec<HolderView>, ServiceError> {
+        self.wait_to_read(|table| table.view_rows(lock)).await?;
         let look = |table: &holdfast_core::LockTable, now| table.view(lock, now).holders;
         Ok(self.replica.read(Consistency::Linearizable, look).await?)
     }

@@ -1,0 +1,54 @@
+//! Spreads large reads over time. Their answers are made on the threads that also serve renewals.
+
+use std::time::Duration;
+
+use holdfast_replica::requests::Unanswered;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep_until, timeout};
+
+/// A read with at most so many rows needs no turn. A row is a lock, a holder, a waiter or a session.
+const SMALL_ROWS_MAX: usize = 256;
+/// Several times the processor time of a row.
+const TIME_PER_ROW: Duration = Duration::from_micros(8);
+/// Shorter than the wait, so that no single read gets the next one refused.
+const PAUSE_MAX: Duration = Duration::from_millis(1_500);
+const WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The earliest start of the next large read.
+#[derive(Debug, Default)]
+pub(crate) struct LargeReads(Mutex<Option<Instant>>);
+
+impl LargeReads {
+    /// Waits until a read of so many rows may begin.
+    pub(crate) async fn turn(&self, rows: usize) -> Result<(), Unanswered> {
+        if rows <= SMALL_ROWS_MAX {
+            return Ok(());
+        }
+        let turn = async {
+            let mut next_start = self.0.lock().await;
+            if let Some(start) = *next_start {
+                sleep_until(start).await;
+            }
+            let pause = TIME_PER_ROW * u32::try_from(rows).unwrap_or(u32::MAX);
+            *next_start = Some(Instant::now() + pause.min(PAUSE_MAX));
+        };
+        let busy = |_| Unanswered::NoLeader("this node is busy with other large reads".into());
+        Box::pin(timeout(WAIT_MAX, turn)).await.map_err(busy)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::future::join_all;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn large_reads_begin_one_after_the_other_or_are_refused_and_small_ones_pass() {
+        let reads = LargeReads::default();
+        let begun = Instant::now();
+        let start_ms = async |rows| reads.turn(rows).await.ok().map(|()| begun.elapsed().as_millis());
+        let starts = join_all([1_000, 100_000, 1_000_000, 1_000, 256].map(start_ms)).await;
+        assert_eq!(starts, [Some(0), Some(8), Some(808), None, Some(0)]);
+    }
+}
