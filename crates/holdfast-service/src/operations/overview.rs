@@ -40,6 +40,7 @@ impl Service {
         self.run(context, Operation::ListLocks, Scope::Selection(selection), || async move {
             let (page, total) = match order {
                 ListOrder::Name(after) if criteria == Criteria::default() => {
+                    let limit = if matches!(selection, Selection::Name(_)) { 1 } else { limit };
                     self.wait_to_read(|table| table.list_rows(selection.start(), after, limit)).await?;
                     let list = |table: &LockTable, now| table.list(selection.start(), after, limit, now);
                     let mut page = self.replica.read(consistency, list).await?;

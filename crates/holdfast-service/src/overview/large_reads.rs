@@ -8,15 +8,17 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 /// A read with at most so many rows needs no turn. A row is a lock, a holder, a waiter or a session.
 const SMALL_ROWS_MAX: usize = 256;
+/// A read waits only behind those of a similar size. These are the bounds between the queues.
+const QUEUE_BOUNDS: [usize; 2] = [1_024, 8_192];
 /// Several times the processor time of a row.
 const TIME_PER_ROW: Duration = Duration::from_micros(8);
 /// Shorter than the wait, so that no single read gets the next one refused.
 const PAUSE_MAX: Duration = Duration::from_millis(1_500);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The earliest start of the next large read.
+/// The earliest start of the next read in each queue.
 #[derive(Debug, Default)]
-pub(crate) struct LargeReads(Mutex<Option<Instant>>);
+pub(crate) struct LargeReads([Mutex<Option<Instant>>; QUEUE_BOUNDS.len() + 1]);
 
 impl LargeReads {
     /// Waits until a read of so many rows may begin.
@@ -24,8 +26,9 @@ impl LargeReads {
         if rows <= SMALL_ROWS_MAX {
             return Ok(());
         }
+        let queue = &self.0[QUEUE_BOUNDS.partition_point(|bound| *bound < rows)];
         let turn = async {
-            let mut next_start = self.0.lock().await;
+            let mut next_start = queue.lock().await;
             if let Some(start) = *next_start {
                 sleep_until(start).await;
             }
@@ -44,11 +47,11 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn large_reads_begin_one_after_the_other_or_are_refused_and_small_ones_pass() {
+    async fn large_reads_begin_one_after_the_other_or_are_refused_and_smaller_ones_pass() {
         let reads = LargeReads::default();
         let begun = Instant::now();
         let start_ms = async |rows| reads.turn(rows).await.ok().map(|()| begun.elapsed().as_millis());
-        let starts = join_all([1_000, 100_000, 1_000_000, 1_000, 256].map(start_ms)).await;
-        assert_eq!(starts, [Some(0), Some(8), Some(808), None, Some(0)]);
+        let starts = join_all([10_000, 100_000, 1_000_000, 10_000, 1_000, 256].map(start_ms)).await;
+        assert_eq!(starts, [Some(0), Some(80), Some(880), None, Some(0), Some(0)]);
     }
 }
