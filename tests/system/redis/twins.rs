@@ -64,12 +64,13 @@ async fn an_operator_ends_a_take() {
 async fn why_names_a_key_that_was_never_taken_and_a_take_without_a_ttl() {
     let cluster = start(1).await;
     let why = async |name: &str| typed(cluster.client(1).url(), &format!("why {name}")).await.ok();
-    let commands = ["SET take t NX", "INCR counter", "SET plain v PX 600000"];
-    assert_eq!(cluster.node(1).redis().await.pipeline(&commands).await, "[OK, 1, OK]");
+    let commands = ["SET take t NX", "INCR counter", "SET plain v PX 600000", "SELECT 3", "SETNX lock:job t"];
+    assert_eq!(cluster.node(1).redis().await.pipeline(&commands).await, "[OK, 1, OK, OK, 1]");
     for (name, words) in [
         ("take", ", no TTL); nobody waits."),
         ("counter", "A Redis key of this name blocks the lock (no TTL); nobody waits. DEL"),
         ("plain", " s left); nobody waits. DEL"),
+        ("job", r#"free. A lock with a similar name is held: "lock:job (db 3)"."#),
         ("other", "The lock is free."),
     ] {
         let text = why(name).await;

@@ -1,7 +1,8 @@
 //! Reading one lock: its holders and queue, its fences, and what blocks it.
 
+use holdfast_access::{Need, Right};
 use holdfast_api::latest::{FenceCheck, Lock, Why};
-use holdfast_core::keys::TakeView;
+use holdfast_core::keys::{DATABASES, Key, TakeView};
 use holdfast_core::{Fence, LockName, LockTable, LockView, PlainKey, Share, Wait};
 use holdfast_replica::requests::Consistency;
 
@@ -86,11 +87,18 @@ impl Service {
         lock: &LockName,
         consistency: Consistency,
     ) -> ServiceResult<Why> {
-        self.run(context, Operation::ExplainLock, Scope::Lock(lock), || self.read_why(lock, consistency))
-            .await
+        self.run(context, Operation::ExplainLock, Scope::Lock(lock), || {
+            self.read_why(context, lock, consistency)
+        })
+        .await
     }
 
-    async fn read_why(&self, lock: &LockName, consistency: Consistency) -> ServiceResult<Why> {
+    async fn read_why(
+        &self,
+        context: &RequestContext,
+        lock: &LockName,
+        consistency: Consistency,
+    ) -> ServiceResult<Why> {
         self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
@@ -101,6 +109,11 @@ impl Service {
         let redis_waiters = Box::pin(self.redis_clients.current_waiters(&self.replica, lock)).await;
         let shown = answers::lock(&view, plain_key, &redis_waiters, consistency);
         let mut why = sentence(&view, plain_key, shown.redis_waiting);
+        if view.holders.is_empty()
+            && let Some(similar) = self.similar_held_lock(context, lock).await
+        {
+            why.push_str(&format!(" A lock with a similar name is held: {:?}.", similar.as_str()));
+        }
         match overdue {
             0 => {}
             1 => why.push_str(" A renewal is overdue: its holder may be dead or cut off."),
@@ -152,18 +165,30 @@ impl Service {
             stale,
         })
     }
+
+    /// A held lock that a Redis user may mean by this name: it has the usual prefix, or is in another database.
+    async fn similar_held_lock(&self, context: &RequestContext, lock: &LockName) -> Option<LockName> {
+        let names = [lock.to_string(), format!("lock:{lock}")];
+        let find = |table: &LockTable, _| {
+            let keys =
+                names.iter().flat_map(|name| (0..DATABASES).flat_map(|db| Key::new(db, name.as_bytes())));
+            keys.map(|key| key.display_name()).find(|name| name != lock && table.sole_holder(name).is_some())
+        };
+        let found = self.replica.read(Consistency::Stale, find).await.ok()?;
+        found.filter(|name| self.may(context, Need::Lock(Right::Read, name.as_str())))
+    }
 }
 
 /// Describes the holders and the waiters.
 fn sentence(view: &LockView, plain_key: Option<PlainKey>, redis_waiting: u64) -> String {
+    let waiting = waiting_words(view.queue_length, redis_waiting);
     if let (Some(delay_ms), []) = (view.delay_ms, &view.holders[..]) {
-        let (left, waiting) = (seconds(delay_ms), view.queue_length + redis_waiting);
+        let left = seconds(delay_ms);
         return format!(
             "Nobody is granted the lock for another {left} s, as its last holder was lost and had asked for a delay; \
-             {waiting} wait."
+             {waiting}."
         );
     }
-    let waiting = waiting_words(view.queue_length, redis_waiting);
     let left = |ms| format!("{} s left", seconds(ms));
     if let Some(key) = plain_key {
         let left = key.expires_in_ms.map_or_else(|| NO_TTL.into(), left);

@@ -70,6 +70,10 @@ struct Attempt {
 impl Pollers {
     pub(crate) fn refused(&self, name: &LockName, take: &RefusedTake, owner: &Owner, connection: u64) {
         let Table { locks, len } = &mut *lock(&self.0);
+        // A busy cache must leave room for the pollers of real locks.
+        if take.blocker == Blocker::PlainKey && (locks.len() >= LOCKS_MAX / 4 || *len >= ATTEMPTS_MAX / 4) {
+            return;
+        }
         if locks.len() >= LOCKS_MAX && !locks.contains_key(name) {
             return;
         }
@@ -155,5 +159,26 @@ impl Pollers {
             }
         }
         waiters
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn refusals_at_many_plain_keys_hide_no_poller_of_a_lock() {
+        let pollers = Pollers::default();
+        let owner = Owner::new("a").unwrap();
+        let refuse = |name: &str, blocker| {
+            let take = RefusedTake { key: Key::new(0, name.as_bytes()).unwrap(), token: Some(1), blocker };
+            pollers.refused(&take.key.display_name(), &take, &owner, 1);
+        };
+        for number in 0..LOCKS_MAX {
+            refuse(&format!("cache:{number}"), Blocker::PlainKey);
+        }
+        refuse("job", Blocker::NativeLock);
+        refuse("job", Blocker::NativeLock);
+        assert_eq!(pollers.waiters(None, |_, _| false).len(), 1);
     }
 }
