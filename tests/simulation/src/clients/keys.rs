@@ -110,6 +110,11 @@ impl Client {
         executor::trace(|| {
             format!("client {} at node {}: {action:?} => {:.80}", self.id, call.node, format!("{result:?}"))
         });
+        // The node does not know that the network has copied a forwarded call. That copy may still be committed.
+        let is_doubled = self.network.with(|links| links.doubled.last().is_some_and(|at| *at >= invoked));
+        if result == KeyResult::NotDone && is_doubled {
+            return result; // Its record stays unknown.
+        }
         let record = &mut history.lock().expect("one thread").records[at];
         (record.returned, record.result) = (now(), result.clone());
         result
