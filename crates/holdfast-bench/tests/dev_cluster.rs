@@ -93,9 +93,7 @@ async fn a_filled_cluster_holds_as_many_locks_as_were_asked_for() {
 
 #[tokio::test]
 async fn an_unreachable_node_is_named() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap();
-    drop(listener);
+    let address = test_support::reserve_port(std::net::Ipv4Addr::LOCALHOST);
     let target = Holdfast::open(&[format!("http://{address}")], Placement::All).await.unwrap();
     let error = target.connect(settings(0)).await.err().unwrap();
     assert!(matches!(&error, TargetError::Unreachable { .. }), "{error}");

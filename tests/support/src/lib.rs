@@ -1,9 +1,11 @@
-//! What the tests of all crates share: waiting for conditions, copying directories, and requiring tools.
+//! What the tests of all crates share: waiting for conditions, copying directories, reserving ports, and requiring tools.
 
 mod eventually;
 mod files;
+mod ports;
 mod require;
 
 pub use crate::eventually::{PATIENCE, eventually, let_pass, median};
 pub use crate::files::copy_dir;
+pub use crate::ports::reserve_port;
 pub use crate::require::{require, require_program};

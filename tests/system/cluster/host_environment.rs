@@ -1,7 +1,7 @@
 //! What an operator's machine does to a node: limits, signals, logs that nobody reads, variables of other programs, IPv6 alone.
 
 use std::fs::{self, File, OpenOptions};
-use std::net::TcpListener;
+use std::net::Ipv6Addr;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -166,11 +166,8 @@ async fn run(endpoints: &str, args: &[&str]) -> Output {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_works_on_ipv6_alone() {
     let folder = TempDir::with_prefix("holdfast-test-").unwrap();
-    let bound: Vec<_> = (0..6).map(|_| TcpListener::bind("[::1]:0").unwrap()).collect();
-    let addresses: Vec<_> = bound.iter().map(|listener| listener.local_addr().unwrap()).collect();
-    drop(bound);
-    let addresses: Vec<_> =
-        addresses.chunks(2).map(|pair| Addresses { client: pair[0], peer: pair[1] }).collect();
+    let port = || test_support::reserve_port(Ipv6Addr::LOCALHOST);
+    let addresses: Vec<_> = (0..3).map(|_| Addresses { client: port(), peer: port() }).collect();
     let members: Vec<_> = addresses.iter().zip(1..).map(|(at, id)| format!("{id}={}", at.peer)).collect();
     let args = vec!["--initial-cluster".to_owned(), members.join(",")];
     let nodes: Vec<_> = addresses

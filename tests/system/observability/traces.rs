@@ -257,8 +257,7 @@ async fn sampling_follows_the_traceparent_and_the_ratio() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unreachable_collector_drops_spans_and_is_logged_once() {
-    // A port that nobody listens on: it was just given back.
-    let free = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+    let free = test_support::reserve_port(std::net::Ipv4Addr::LOCALHOST);
     let mut setup = Setup::nodes(1);
     setup.args = vec!["--otlp-endpoint".into(), format!("http://{free}")];
     let cluster = setup.start().await;

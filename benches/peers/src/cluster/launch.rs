@@ -2,7 +2,7 @@
 
 use std::ffi::OsStr;
 use std::fs::File;
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -67,7 +67,7 @@ fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched
     let certs = (system == System::HoldfastTls).then(|| issue_certificates(program, data)).transpose()?;
     let has_proxies = matches!(system, System::Link10ms | System::Link50ms);
     let [clients, peers, proxies, mut redis] =
-        free_ports(if system == System::FiveNodes { 5 } else { NODES })?;
+        free_ports(if system == System::FiveNodes { 5 } else { NODES });
     if system != System::HoldfastRedis {
         redis.clear();
     }
@@ -112,7 +112,7 @@ fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched
 }
 
 fn etcd(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
-    let [clients, peers] = free_ports(NODES)?;
+    let [clients, peers] = free_ports(NODES);
     let url = |port: u16| format!("http://127.0.0.1:{port}");
     let members: Vec<String> =
         peers.iter().enumerate().map(|(node, &port)| format!("m{node}={}", url(port))).collect();
@@ -130,7 +130,7 @@ fn etcd(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
 }
 
 fn zookeeper(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
-    let [clients, peers, elections] = free_ports(NODES)?;
+    let [clients, peers, elections] = free_ports(NODES);
     let servers: String = (1..)
         .zip(peers.iter().zip(&elections))
         .map(|(id, (peer, election))| format!("server.{id}=127.0.0.1:{peer}:{election}\n"))
@@ -158,7 +158,7 @@ fn zookeeper(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
 }
 
 fn redis(programs: &Programs, data: &Path, count: usize, options: &[&str]) -> Result<Launched, StartError> {
-    let [ports] = free_ports(count)?;
+    let [ports] = free_ports(count);
     let mut processes = Vec::new();
     for (node, port) in ports.iter().enumerate() {
         let folder = data.join(node.to_string());
@@ -191,10 +191,9 @@ fn this_program() -> Result<PathBuf, StartError> {
     std::env::current_exe().map_err(StartError::io("find this program"))
 }
 
-/// `N` lists with a free port for each node. All are bound at the same time, so they differ.
-fn free_ports<const N: usize>(nodes: usize) -> Result<[Vec<u16>; N], StartError> {
-    let listeners: Result<Vec<_>, _> = (0..N * nodes).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect();
-    let listeners = listeners.map_err(StartError::io("find a free port"))?;
-    let mut ports = listeners.iter().map(|listener| listener.local_addr().expect("it is bound").port());
-    Ok(std::array::from_fn(|_| ports.by_ref().take(nodes).collect()))
+/// `N` lists with a free port for each node.
+fn free_ports<const N: usize>(nodes: usize) -> [Vec<u16>; N] {
+    std::array::from_fn(|_| {
+        (0..nodes).map(|_| test_support::reserve_port(Ipv4Addr::LOCALHOST).port()).collect()
+    })
 }

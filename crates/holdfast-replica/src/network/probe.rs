@@ -238,9 +238,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_closed_port_is_no_sign_of_life() {
-        let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let addr = closed.local_addr().unwrap().to_string();
-        drop(closed);
+        let addr = test_support::reserve_port(std::net::Ipv4Addr::LOCALHOST).to_string();
         let target = ProbeTarget { peer: PeerAddress { node: 2, addr }, storage: None };
         assert_eq!(probe_all(1, None, &[target]).await, []);
     }

@@ -1,6 +1,6 @@
 //! Replicas in one process, each with a data directory and an address that outlive it.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
 use holdfast_core::VersionRange;
@@ -18,9 +18,7 @@ pub(crate) struct Machines {
 
 impl Machines {
     pub(crate) fn of(count: u64) -> Self {
-        // All at once, so that no two get the same port.
-        let listeners: Vec<_> = (0..count).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
-        let members = (1..).zip(&listeners).map(|(id, at)| (id, at.local_addr().unwrap())).collect();
+        let members = (1..=count).map(|id| (id, test_support::reserve_port(Ipv4Addr::LOCALHOST))).collect();
         Self { folder: tempfile::tempdir().unwrap(), members, announces: false }
     }
 

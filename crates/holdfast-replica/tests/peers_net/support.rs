@@ -1,6 +1,6 @@
 //! Test nodes, and helpers for raw connections.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -96,7 +96,8 @@ impl Listening {
     }
 
     pub async fn start_as(node: NodeId, peering: Peering, service: Arc<dyn PeerService>) -> Self {
-        Self::start_at("127.0.0.1:0", node, peering, service).await
+        let addr = test_support::reserve_port(Ipv4Addr::LOCALHOST);
+        Self::start_at(&addr.to_string(), node, peering, service).await
     }
 
     pub async fn start_at(addr: &str, node: NodeId, peering: Peering, service: Arc<dyn PeerService>) -> Self {

@@ -1,6 +1,6 @@
 //! A headless Chromium, driven over WebDriver.
 
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -39,7 +39,7 @@ impl Browser {
     pub(super) async fn open(url: &str) -> Self {
         let folder = TempDir::new().unwrap();
         // With port 0 the driver picks a port that is free for IPv6, and exits if IPv4 uses it.
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let address = test_support::reserve_port(Ipv4Addr::LOCALHOST);
         let driver = Command::new("chromedriver")
             .arg(format!("--port={}", address.port()))
             .envs([("TMPDIR", folder.path()), ("HOME", folder.path())])
