@@ -44,6 +44,8 @@ pub struct Outcome {
     pub must_close: bool,
     /// Why the run may have ended differently than it would at Redis.
     pub shortfall: Option<Shortfall>,
+    /// The processor time of the run.
+    pub processor_time: Duration,
 }
 
 /// What a script has needed, and did not get.
@@ -59,7 +61,7 @@ pub enum Shortfall {
 
 impl From<Reply> for Outcome {
     fn from(reply: Reply) -> Self {
-        Self { reply, must_close: false, shortfall: None }
+        Self { reply, must_close: false, shortfall: None, processor_time: Duration::ZERO }
     }
 }
 
@@ -122,7 +124,7 @@ impl Engine {
                 stopped(script, &format!("it needs more than {MEMORY_BYTES_MAX} bytes of memory"))
             }
         };
-        Outcome { must_close: run.time > 2 * LONG_BUDGET, ..outcome }
+        Outcome { must_close: run.time > 2 * LONG_BUDGET, processor_time: run.time, ..outcome }
     }
 
     /// Runs `pipeline`, which calls [`Engine::eval`] several times, with one trip to the quick thread for all of them.

@@ -16,6 +16,7 @@ mod key_listeners;
 mod liveness;
 mod mailbox;
 mod maintenance;
+mod own_thread;
 mod peers;
 mod pubsub;
 mod schedule;

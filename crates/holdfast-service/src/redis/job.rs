@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::errors::{client_gone, reply_of};
 use super::key_listeners::Watches;
 use super::liveness::{ClientLiveness, Taking};
+use super::own_thread::on_own_thread;
 use super::state::RedisService;
 use super::step::Step;
 use super::takes::TakeCounts;
@@ -23,6 +24,8 @@ pub(super) const LIGHT_WORK: u64 = 128_000;
 const BATCH_TIME: Duration = Duration::from_millis(10);
 /// The most bytes of all replies of a transaction.
 const REPLY_BYTES_MAX: usize = 4 << 20;
+/// The most processor time of all scripts of a transaction.
+const SCRIPT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Commands that are ready to run any number of times.
 pub(super) struct Job {
@@ -121,12 +124,9 @@ pub(super) fn is_own_take(draft: &Draft, key: &Key, call: &KeyCall) -> bool {
 impl RedisService {
     /// None if the job is too heavy for this extent. It then has no effect.
     pub(super) async fn run_job(&self, draft: &mut Draft, job: &Arc<Job>, extent: Extent) -> Option<Done> {
-        let mut done = match &job.grouping {
-            Grouping::Batch { .. } if extent == Extent::Light && job.has_several_scripts() => {
-                Box::pin(self.run_each_in_one_trip(draft, job)).await?
-            }
-            Grouping::Batch { .. } => self.run_each(draft, job, extent).await?,
-            Grouping::Transaction(_) => self.run_unit(draft, job, &job.steps, extent).await?,
+        let mut done = match extent {
+            Extent::Light | Extent::FirstLight => self.run_commands(draft, job, extent).await?,
+            Extent::Heavy => Box::pin(self.run_on_own_thread(draft, job)).await?,
         };
         done.takes.granted.extend(draft.taken().cloned());
         job.liveness.note_takes(&done.takes.granted);
@@ -136,6 +136,29 @@ impl RedisService {
             _ => Taking::AmongOther,
         });
         Some(done)
+    }
+
+    async fn run_commands(&self, draft: &mut Draft, job: &Arc<Job>, extent: Extent) -> Option<Done> {
+        match &job.grouping {
+            Grouping::Batch { .. } if extent == Extent::Light && job.has_several_scripts() => {
+                Box::pin(self.run_each_in_one_trip(draft, job)).await
+            }
+            Grouping::Batch { .. } => self.run_each(draft, job, extent).await,
+            Grouping::Transaction(_) => self.run_unit(draft, job, &job.steps, extent).await,
+        }
+    }
+
+    async fn run_on_own_thread(&self, draft: &mut Draft, job: &Arc<Job>) -> Option<Done> {
+        let service = self.this.upgrade().expect("the caller holds the service");
+        let job = job.clone();
+        let mut copy = draft.fork();
+        let commands = async move {
+            let done = service.run_commands(&mut copy, &job, Extent::Heavy).await;
+            (copy, done)
+        };
+        let (changed, done) = on_own_thread(commands).await;
+        *draft = changed;
+        done
     }
 
     async fn run_each_in_one_trip(&self, draft: &mut Draft, job: &Arc<Job>) -> Option<Done> {
@@ -230,17 +253,25 @@ impl RedisService {
         }
         let mut environment = self.environment(job.db);
         let mut reply_bytes = 0;
+        let mut script_time = Duration::ZERO;
         for step in steps {
             let before = draft.checkpoint();
             let outcome = self.run_step(step, draft, &mut environment, job.call.caller_name()).await;
             done.takes.note_refused(draft, environment.db, step, &outcome.reply, before);
             reply_bytes += outcome.reply.size();
+            script_time += outcome.processor_time;
             done.answered.must_close |= outcome.must_close;
             done.answered.replies.push(outcome.reply);
-            if let (Grouping::Transaction(_), Some(obstacle)) = (&job.grouping, obstacle(draft, reply_bytes))
+            if let Grouping::Transaction(_) = job.grouping
+                && let Some(obstacle) = obstacle(draft, reply_bytes, script_time)
             {
                 let why = format!("Transaction discarded because of: {obstacle}");
-                return Done { refusal: Some(Reply::failure(ErrorKind::ExecAbort, why)), ..Done::default() };
+                let answered = Answered { replies: Vec::new(), ..done.answered };
+                return Done {
+                    answered,
+                    refusal: Some(Reply::failure(ErrorKind::ExecAbort, why)),
+                    ..Done::default()
+                };
             }
         }
         Done { db: environment.db, ..done }
@@ -248,9 +279,15 @@ impl RedisService {
 }
 
 /// The limit that a transaction has met.
-fn obstacle(draft: &Draft, reply_bytes: usize) -> Option<String> {
+fn obstacle(draft: &Draft, reply_bytes: usize, script_time: Duration) -> Option<String> {
     if reply_bytes > REPLY_BYTES_MAX {
         return Some(format!("its replies have more than {REPLY_BYTES_MAX} bytes"));
+    }
+    if script_time > SCRIPT_TIME_MAX {
+        return Some(format!(
+            "its scripts need more than {} ms of processor time",
+            SCRIPT_TIME_MAX.as_millis()
+        ));
     }
     draft.exceeded().map(|limit| limit.to_string())
 }
