@@ -172,15 +172,18 @@ def test_the_old_password_may_stay_in_the_url_of_an_open_cluster(nodes, name, pr
 
 
 @pytest.mark.holdfast_only
-def test_a_waiter_of_redisson_is_counted_and_woken_by_a_forced_release(cluster, client, name, threads):
+@pytest.mark.parametrize(("library", "suffix"), [("redisson/lock", ""), ("spring/pub-sub", ":job")])
+def test_a_subscribed_waiter_is_counted_and_woken_by_a_forced_release(cluster, client, name, threads, library, suffix):
+    key = name + suffix
+
     def holdfast(*arguments):
-        command = [os.environ["HOLDFAST_BINARY"], *arguments, name, "--endpoints", cluster.urls[0]]
+        command = [os.environ["HOLDFAST_BINARY"], *arguments, key, "--endpoints", cluster.urls[0]]
         return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout
 
-    holder, waiter = client(redisson("lock"), 0), client(redisson("lock"), 1)
+    holder, waiter = client(partial(Java, library), 0), client(partial(Java, library), 1)
     assert holder.take()
     granted = threads.submit(waiter.wait)
     eventually("the waiter", lambda: "subscribed" in holdfast("why", "--json"))
-    fence = cluster.nodes[0].ask("HOLDFAST.FENCE", name)
+    fence = cluster.nodes[0].ask("HOLDFAST.FENCE", key)
     holdfast("force-release", f"--fence={fence}", "--reason=leaked")
     assert granted.result(PATIENCE_S)

@@ -4,6 +4,7 @@
 //! each other.
 
 mod pollers;
+mod registries;
 mod sleepers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,8 @@ use tokio::time::Instant;
 
 use self::pollers::Pollers;
 pub(crate) use self::pollers::{Blocker, RefusedTake};
+use self::registries::Registries;
+pub(crate) use self::registries::{Registry, ReleaseMessage};
 use self::sleepers::Sleepers;
 pub(crate) use self::sleepers::{Signal, Sleeping};
 use crate::metrics::RedisMetrics;
@@ -58,6 +61,7 @@ pub(crate) struct RedisClients {
     node_id: u64,
     metrics: Arc<RedisMetrics>,
     pub(crate) pollers: Pollers,
+    pub(crate) registries: Registries,
     pub(crate) sleepers: Arc<Sleepers>,
     /// Unset without a Redis port.
     pub(crate) list_connections: OnceLock<ListConnections>,
@@ -71,6 +75,7 @@ impl RedisClients {
             node_id,
             metrics,
             pollers: Pollers::default(),
+            registries: Registries::default(),
             sleepers: Arc::default(),
             list_connections: OnceLock::new(),
             reported: Mutex::default(),
@@ -137,6 +142,7 @@ impl RedisClients {
 
     fn own_waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
         let mut waiters = self.sleepers.waiters(only);
+        waiters.extend(self.registries.waiters(only));
         // A client often tries once more before it sleeps, and on another connection.
         let sleeping: BTreeSet<_> =
             waiters.iter().map(|(name, it)| (name.clone(), it.owner.clone())).collect();

@@ -13,7 +13,7 @@ use holdfast_redis::{REPLY_BYTES_MAX, Reply, glob_matches_within};
 use serde::{Deserialize, Serialize};
 
 use super::mailbox::Mailbox;
-use crate::redis_clients::Sleeping;
+use crate::redis_clients::{Registry, ReleaseMessage, Sleeping};
 
 /// The most channels and patterns of one connection, and of a node.
 const SUBSCRIPTIONS_MAX: usize = 10_000;
@@ -87,6 +87,8 @@ pub struct Subscriber {
     names: [BTreeSet<Bytes>; 2],
     /// The channels on which it waits for a lock.
     pub(super) sleeps: BTreeMap<Bytes, Sleeping>,
+    /// The subscriptions on which it waits for all locks of a registry.
+    pub(super) registries: [BTreeMap<Bytes, Arc<Registry>>; 2],
     /// The access policy under which its subscriptions were last checked.
     pub(super) checked_revision: AtomicU64,
 }
@@ -100,6 +102,7 @@ impl Channels {
             mailbox: Arc::new(Mailbox::new(self.waiting_bytes.clone())),
             names: Default::default(),
             sleeps: BTreeMap::new(),
+            registries: Default::default(),
             checked_revision: AtomicU64::new(u64::MAX),
         }
     }
@@ -112,6 +115,18 @@ impl Channels {
     pub(super) fn deliver(&self, message: &Message) {
         self.deliver_to_channel(message);
         self.deliver_to_patterns(message, &mut None, u64::MAX);
+    }
+
+    /// Delivers the message to its registry's channel or pattern, and to no other.
+    pub(super) fn deliver_release(&self, ReleaseMessage { pattern, channel, payload }: ReleaseMessage) {
+        let [channels, patterns] = &*self.topics();
+        let subscriptions = match &pattern {
+            Some(pattern) => patterns.get(pattern),
+            None => channels.get(&channel),
+        };
+        if let Some(subscriptions) = subscriptions {
+            Message { revision: u64::MAX, channel, payload }.send(pattern.as_ref(), subscriptions);
+        }
     }
 
     /// Returns its work.
@@ -230,6 +245,7 @@ impl Subscriber {
         }
         self.channels.subscriptions.fetch_sub(1, Relaxed);
         self.count_for_caller(-1);
+        self.registries[topic as usize].remove(name);
         if topic == Topic::Channel {
             self.sleeps.remove(name);
         }

@@ -5,7 +5,6 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use holdfast_access::Need;
-use holdfast_core::WaitMethod;
 use holdfast_redis::{Access, ErrorKind, REPLY_BYTES_MAX, Reply};
 use holdfast_replica::requests::Consistency;
 
@@ -16,10 +15,6 @@ use super::state::RedisService;
 use crate::checks::CommandCheck;
 use crate::error::ServiceResult;
 use crate::operation::Operation;
-use crate::redis_clients::Signal;
-
-/// What Redisson publishes at a release.
-const RELEASE_MESSAGE: &str = "0";
 
 impl RedisService {
     /// Subscribes to all names or to none, and returns the number of subscriptions after each.
@@ -43,12 +38,8 @@ impl RedisService {
         let subscriber = subscriber.get_or_insert_with(|| self.channels.subscriber());
         subscriber.set_quota(check.and_then(|check| check.subscription_quota()));
         let counts = subscriber.subscribe(topic, names, revision)?;
-        if let (Topic::Channel, [name]) = (topic, names) {
-            let name = Bytes::copy_from_slice(name);
-            let signal = Signal { method: WaitMethod::Subscribed, db: caller.db, name: &name };
-            let sleeping =
-                self.begin_sleep(caller, &signal, subscriber.sender(name.clone(), RELEASE_MESSAGE));
-            subscriber.sleeps.extend(sleeping.map(|sleeping| (name, sleeping)));
+        if let [name] = names {
+            self.note_subscription(caller, subscriber, topic, Bytes::copy_from_slice(name));
         }
         Ok(counts)
     }

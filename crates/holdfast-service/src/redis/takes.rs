@@ -102,11 +102,15 @@ impl RedisService {
             count(&take.key, Some(ErrorCode::Held));
             self.service.count_refusal(&name, owner);
             clients.sleepers.refused(&name, &take.key, owner, *connection);
+            if clients.registries.refused(&name, take, owner, *connection) {
+                clients.pollers.stop(&take.key, *connection);
+            }
         }
         for key in &takes.granted {
             count(key, None);
             clients.pollers.stop(key, *connection);
             clients.sleepers.granted(key, *connection);
+            clients.registries.granted(key, *connection);
         }
         if let Some((key, connection)) = takes.repeated
             && !self.service.replica.is_local_connection(connection)

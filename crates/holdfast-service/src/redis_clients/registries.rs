@@ -1,0 +1,305 @@
+//! The waiters of Spring Integration's `RedisLockRegistry`, which keeps one subscription for all its locks.
+//!
+//! The subscription does not show who waits, but the takes do. Spring makes two in quick succession before it sleeps.
+//! A call that does not wait makes one or three, and one that gives up makes a last one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use holdfast_core::keys::Key;
+use holdfast_core::{Fence, LockName, Owner, RedisWaiter, WaitMethod};
+use tokio::time::Instant;
+
+use super::{RefusedTake, lock, ms_since, selected};
+
+/// Takes that are closer together are one burst.
+const BURST_GAP: Duration = Duration::from_millis(500);
+/// A registry subscribes between its first two takes. The second follows within this time.
+const SUBSCRIPTION_GAP: Duration = Duration::from_secs(2);
+const REGISTRIES_MAX: usize = 1_024;
+const ATTEMPTS_MAX: usize = 4_096;
+
+/// The subscriptions of one owner to one registry. Its waiters count until the last of them drops this.
+#[derive(PartialEq, Eq)]
+pub(crate) struct Registry {
+    owner: Owner,
+    /// The keys of its locks begin with this name and a colon.
+    name: Vec<u8>,
+    /// Newer versions subscribe to the pattern `NAME-channel:*`, older ones to the channel `NAME-channel`.
+    pattern: Option<Bytes>,
+}
+
+/// What a registry gets when one of its locks is released.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ReleaseMessage {
+    pub(crate) pattern: Option<Bytes>,
+    pub(crate) channel: Bytes,
+    pub(crate) payload: Bytes,
+}
+
+impl Registry {
+    /// None if Spring makes no such subscription.
+    pub(crate) fn new(owner: &Owner, subscription: &[u8], is_pattern: bool) -> Option<Self> {
+        let suffix = if is_pattern { "-channel:*" } else { "-channel" };
+        let name = subscription.strip_suffix(suffix.as_bytes())?.to_vec();
+        Some(Self {
+            owner: owner.clone(),
+            name,
+            pattern: is_pattern.then(|| Bytes::copy_from_slice(subscription)),
+        })
+    }
+
+    fn release_message(&self, key: &Key) -> ReleaseMessage {
+        let channel = match self.pattern {
+            Some(_) => [&self.name[..], b"-channel:", key.name()].concat(),
+            None => [&self.name[..], b"-channel"].concat(),
+        };
+        ReleaseMessage {
+            pattern: self.pattern.clone(),
+            channel: channel.into(),
+            payload: Bytes::copy_from_slice(key.name()),
+        }
+    }
+
+    fn covers(&self, owner: &Owner, key: &Key) -> bool {
+        self.owner == *owner
+            && key.name().strip_prefix(&self.name[..]).is_some_and(|rest| rest.starts_with(b":"))
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Registries(Mutex<Table>);
+
+#[derive(Default)]
+struct Table {
+    /// Each with the time of its last subscription.
+    registries: Vec<(Weak<Registry>, Instant)>,
+    /// By lock and token. Each instance of a registry has one token, and one thread that tries for a lock.
+    attempts: BTreeMap<LockName, BTreeMap<u64, Attempt>>,
+    /// At least the number of all attempts. A review makes it exact.
+    len: usize,
+}
+
+struct Attempt {
+    registry: Weak<Registry>,
+    key: Key,
+    connection: u64,
+    since: Instant,
+    last_at: Instant,
+    takes_in_burst: u64,
+    /// The burst may count a take that is not of this call.
+    may_have_extra_take: bool,
+    /// The hold that has refused it, once that is known.
+    hold: Option<Fence>,
+}
+
+impl Attempt {
+    fn is_asleep(&self) -> bool {
+        self.takes_in_burst == 2 || (self.may_have_extra_take && self.takes_in_burst == 3)
+    }
+
+    fn count_take(&mut self, connection: u64, subscribed_at: Instant) {
+        let has_just_subscribed = self.takes_in_burst == 1
+            && self.last_at < subscribed_at
+            && subscribed_at.elapsed() < SUBSCRIPTION_GAP;
+        if self.last_at.elapsed() > BURST_GAP && !has_just_subscribed {
+            if !self.is_asleep() {
+                self.since = Instant::now();
+            }
+            // A call that gives up may be followed by the next at once.
+            self.may_have_extra_take = self.is_asleep();
+            self.takes_in_burst = 0;
+        }
+        self.takes_in_burst += 1;
+        self.connection = connection;
+        self.last_at = Instant::now();
+        self.hold = None;
+    }
+}
+
+impl Registries {
+    pub(crate) fn subscribed(&self, new: Registry) -> Arc<Registry> {
+        let registries = &mut lock(&self.0).registries;
+        for (known, subscribed_at) in registries.iter_mut() {
+            if let Some(known) = known.upgrade().filter(|known| **known == new) {
+                *subscribed_at = Instant::now();
+                return known;
+            }
+        }
+        let new = Arc::new(new);
+        if registries.len() < REGISTRIES_MAX {
+            registries.push((Arc::downgrade(&new), Instant::now()));
+        }
+        new
+    }
+
+    /// Returns whether the client now seems to sleep.
+    pub(crate) fn refused(
+        &self,
+        name: &LockName,
+        take: &RefusedTake,
+        owner: &Owner,
+        connection: u64,
+    ) -> bool {
+        let Some(token) = take.token else { return false };
+        let mut table = lock(&self.0);
+        let Some((registry, subscribed_at)) = table.registry_of(owner, &take.key) else { return false };
+        if let Some(attempt) = table.attempts.get_mut(name).and_then(|attempts| attempts.get_mut(&token)) {
+            attempt.count_take(connection, subscribed_at);
+            return attempt.is_asleep();
+        }
+        if table.len >= ATTEMPTS_MAX {
+            return false;
+        }
+        // A take before the subscription was not noted.
+        let may_be_second = subscribed_at.elapsed() < SUBSCRIPTION_GAP;
+        let attempt = Attempt {
+            registry: Arc::downgrade(&registry),
+            key: take.key.clone(),
+            connection,
+            since: Instant::now(),
+            last_at: Instant::now(),
+            takes_in_burst: if may_be_second { 2 } else { 1 },
+            may_have_extra_take: may_be_second,
+            hold: None,
+        };
+        table.attempts.entry(name.clone()).or_default().insert(token, attempt);
+        table.len += 1;
+        may_be_second
+    }
+
+    pub(crate) fn granted(&self, key: &Key, connection: u64) {
+        let locks = &mut lock(&self.0).attempts;
+        if !locks.is_empty()
+            && let Some(attempts) = locks.get_mut(&key.display_name())
+        {
+            attempts.retain(|_, attempt| attempt.connection != connection);
+        }
+    }
+
+    /// What a release of these locks would publish to the registries that they have refused.
+    pub(crate) fn release_messages(&self, forced: &BTreeSet<LockName>) -> BTreeSet<ReleaseMessage> {
+        let table = lock(&self.0);
+        let attempts = forced.iter().filter_map(|name| table.attempts.get(name)).flat_map(BTreeMap::values);
+        attempts
+            .filter_map(|attempt| Some(attempt.registry.upgrade()?.release_message(&attempt.key)))
+            .collect()
+    }
+
+    /// The locks whose holds [`Self::review`] needs to know.
+    pub(crate) fn locks_to_review(&self) -> Vec<LockName> {
+        lock(&self.0).attempts.keys().cloned().collect()
+    }
+
+    /// Forgets the attempts whose subscription or hold is over.
+    pub(crate) fn review(&self, holds: &[(LockName, Option<Fence>)]) {
+        let Table { registries, attempts, len } = &mut *lock(&self.0);
+        registries.retain(|(registry, _)| registry.strong_count() > 0);
+        for (name, hold) in holds {
+            let Some(attempts) = attempts.get_mut(name) else { continue };
+            attempts.retain(|_, attempt| {
+                let is_same_hold = hold.is_some_and(|hold| *attempt.hold.get_or_insert(hold) == hold);
+                is_same_hold && attempt.registry.strong_count() > 0
+            });
+        }
+        attempts.retain(|_, attempts| !attempts.is_empty());
+        *len = attempts.values().map(BTreeMap::len).sum();
+    }
+
+    pub(super) fn waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
+        let mut waiters = Vec::new();
+        for (name, attempts) in selected(&lock(&self.0).attempts, only) {
+            for attempt in attempts.values().filter(|attempt| attempt.is_asleep()) {
+                let Some(registry) = attempt.registry.upgrade() else { continue };
+                let waiter = RedisWaiter {
+                    owner: registry.owner.clone(),
+                    method: WaitMethod::Subscribed,
+                    waiting_ms: ms_since(attempt.since),
+                };
+                waiters.push((name.clone(), waiter));
+            }
+        }
+        waiters
+    }
+}
+
+impl Table {
+    fn registry_of(&self, owner: &Owner, key: &Key) -> Option<(Arc<Registry>, Instant)> {
+        self.registries
+            .iter()
+            .filter_map(|(registry, subscribed_at)| Some((registry.upgrade()?, *subscribed_at)))
+            .filter(|(registry, _)| registry.covers(owner, key))
+            .max_by_key(|(registry, _)| registry.name.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::super::Blocker;
+    use super::*;
+
+    fn owner() -> Owner {
+        Owner::new("a").unwrap()
+    }
+
+    fn key() -> Key {
+        Key::new(0, b"app:job").unwrap()
+    }
+
+    /// Refuses bursts of takes, ten seconds apart.
+    async fn after_bursts(channel: &str, bursts: &[usize]) -> (Registries, Arc<Registry>) {
+        let registries = Registries::default();
+        let registry = registries.subscribed(Registry::new(&owner(), channel.as_bytes(), false).unwrap());
+        let take = RefusedTake { key: key(), token: Some(1), blocker: Blocker::NativeLock };
+        for takes in bursts {
+            sleep(Duration::from_secs(10)).await;
+            for _ in 0..*takes {
+                registries.refused(&key().display_name(), &take, &owner(), 1);
+            }
+        }
+        (registries, registry)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_call_that_sleeps_counts() {
+        for (call, bursts, waiting_ms) in [
+            ("lock", &[2, 2][..], Some(10_000)),
+            ("tryLock without a wait", &[1, 1], None),
+            ("tryLock with a very short wait", &[3], None),
+            ("tryLock that has given up", &[2, 1], None),
+            ("tryLock in a loop", &[2, 3, 3], Some(20_000)),
+            ("lock after a tryLock", &[1, 2], Some(0)),
+        ] {
+            let (registries, _registry) = after_bursts("app-channel", bursts).await;
+            assert_eq!(
+                registries.waiters(None).pop().map(|(_, waiter)| waiter.waiting_ms),
+                waiting_ms,
+                "{call}"
+            );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiter_counts_until_the_hold_or_its_subscription_ends() {
+        let (registries, _registry) = after_bursts("app-channel", &[2]).await;
+        for (fence, waiters) in [(7, 1), (7, 1), (8, 0)] {
+            registries.review(&[(key().display_name(), Some(Fence(fence)))]);
+            assert_eq!(registries.waiters(None).len(), waiters);
+        }
+        let (unsubscribed, _) = after_bursts("app-channel", &[2]).await;
+        assert!(unsubscribed.waiters(None).is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_forced_end_wakes_only_a_registry_that_the_lock_has_refused() {
+        for (channel, takes, messages) in [("app-channel", 2, 1), ("app-channel", 0, 0), ("ap-channel", 2, 0)]
+        {
+            let (registries, _registry) = after_bursts(channel, &[takes]).await;
+            assert_eq!(registries.release_messages(&[key().display_name()].into()).len(), messages);
+        }
+    }
+}
