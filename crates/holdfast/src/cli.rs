@@ -158,7 +158,9 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::Dev(args) => dev::run(args, &log).map(done),
         Command::Lock(args) => run::lock(&args, matches.subcommand_matches("lock")),
         Command::Elect(args) => run::elect(&args, matches.subcommand_matches("elect")),
-        Command::Election(command) => election::run(command).map(done),
+        Command::Election(command) => {
+            election::run(command, matches.subcommand_matches("election")).map(done)
+        }
         Command::Acquire(args) => hold::acquire(args, matches.subcommand_matches("acquire")).map(done),
         Command::Renew(args) => hold::renew(args).map(done),
         Command::Release(args) => hold::release(args).map(done),

@@ -82,6 +82,16 @@ pub enum WaitNotice {
     },
 }
 
+/// The first holder, or the plain Redis key that blocks the lock, as the node's refusal names them.
+fn blocker(lock: Lock) -> Option<HeldBy> {
+    const LONGEST_TTL_MS: u64 = 86_400_000;
+    if let Some(Holder { owner, caller, fence, expires_in_ms, .. }) = lock.holders.into_iter().next() {
+        return Some(HeldBy { owner, caller, fence, expires_in_ms });
+    }
+    let expires_in_ms = lock.plain_key?.expires_in_ms.unwrap_or(LONGEST_TTL_MS);
+    Some(HeldBy { owner: "a Redis key".into(), caller: None, fence: 0, expires_in_ms })
+}
+
 #[derive(Clone)]
 struct Listener(Arc<dyn Fn(WaitNotice) + Send + Sync>);
 
@@ -266,9 +276,7 @@ impl LockRequest {
         tokio::time::sleep(NOTICE_AFTER).await;
         for (name, _) in target.shares(self.acquire.share) {
             let lock = self.client.get_without_timeout(name).await;
-            let first = lock.and_then(|lock| lock.parse::<Lock>().ok()?.holders.into_iter().next());
-            if let Some(Holder { owner, caller, fence, expires_in_ms, .. }) = first {
-                let holder = HeldBy { owner, caller, fence, expires_in_ms };
+            if let Some(holder) = lock.and_then(|lock| blocker(lock.parse().ok()?)) {
                 return notify(WaitNotice::Waiting { lock: name.into(), holder });
             }
         }

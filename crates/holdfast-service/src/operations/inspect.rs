@@ -211,6 +211,9 @@ fn sentence(view: &LockView, plain_key: Option<PlainKey>, redis_waiting: u64) ->
     let holders = holders.join(", ");
     match (view.limit, &view.holders[..]) {
         (_, []) if view.queue_length + redis_waiting == 0 => "The lock is free.".to_owned(),
+        (_, []) if view.queue_length == 0 => format!(
+            "The lock is free, but {waiting}. If this lasts, take and release it once with the same library to send the signal."
+        ),
         (_, []) => format!("The lock is free, but {waiting}."),
         (Some(limit), _) => {
             format!("{} of {limit} permits are out, held by {holders}; {waiting}.", view.permits_out())

@@ -213,3 +213,12 @@ async fn a_command_runs_under_many_locks_and_knows_the_fence_of_each() {
     assert_eq!(names, ["a", "b c", "d"]);
     assert_eq!(ran(&fake, &["lock", "a", "--also", "b", "--limit", "3", "--", "true"]).await.0, 64);
 }
+
+#[tokio::test]
+async fn a_stale_list_says_that_it_may_be_old() {
+    let fake =
+        Fake::start(|_| Reply::Body(200, r#"{"locks":[],"next":null,"seq":3,"stale":true}"#.into())).await;
+    let mut command = holdfast(&fake.url());
+    command.args(["list", "--stale"]);
+    assert_eq!(stderr(&run(command).await), "holdfast: this is one node's state, which may be old\n");
+}

@@ -104,6 +104,20 @@ candidates  1
 }
 
 #[tokio::test]
+async fn get_waits_for_a_change_if_the_flag_says_so() {
+    let both = json!({"name": "db", "state": "free", "holders": [], "queue": [], "queue_length": 0,
+        "leader": null, "candidates": [], "candidate_count": 0, "seq": 3});
+    let fake = Fake::start(move |_| Reply::Body(200, both.to_string())).await;
+    let polls = || fake.all().iter().filter_map(|seen| seen.query.as_ref()?.find("wait_ms")).count();
+    let mut command = holdfast(&fake.url());
+    command.args(["election", "get", "db"]).env("HOLDFAST_WAIT", "5s");
+    assert!(run(command).await.status.success());
+    assert_eq!(polls(), 0);
+    assert_eq!(ran(&fake, &["get", "db", "--wait", "5s"]).await.1, "election  db\nleader    nobody\n");
+    assert_eq!(polls(), 1);
+}
+
+#[tokio::test]
 async fn a_leader_proclaims_hands_over_and_resigns_from_a_shell() {
     let fake = agreeing(60_000).await;
     for (arguments, action, body, shown) in [

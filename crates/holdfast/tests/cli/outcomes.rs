@@ -50,6 +50,20 @@ async fn a_wait_names_the_holder_at_its_start_and_at_its_timeout() {
 }
 
 #[tokio::test]
+async fn a_wait_behind_a_plain_redis_key_names_it() {
+    let blocked = json!({"name": "db", "state": "free", "holders": [], "queue": [], "queue_length": 1, "seq": 4,
+        "plain_key": {"expires_in_ms": null}});
+    let fake = Fake::start(move |seen| match seen.action.as_str() {
+        "acquire" => problem(409, "wait_timeout").later(Duration::from_millis(seen.wait_ms())),
+        "db" => Reply::Body(200, blocked.to_string()),
+        _ => agree(seen, 60_000),
+    })
+    .await;
+    let told = stderr(&run(lock(&fake, &["--wait", "1500ms"], "true")).await);
+    assert!(told.starts_with(r#"holdfast: waiting for "db", held by "a Redis key""#), "{told}");
+}
+
+#[tokio::test]
 async fn a_wait_that_is_over_in_a_moment_is_worth_no_word() {
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "acquire" => grant(seen, 7).later(Duration::from_millis(50)),

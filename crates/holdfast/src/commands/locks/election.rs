@@ -1,6 +1,7 @@
 //! `holdfast election`: the calls of an election from a shell.
 
-use clap::{Args, Subcommand};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Subcommand};
 use serde_json::Value;
 
 use super::hold::ReleaseArgs;
@@ -12,6 +13,7 @@ use crate::output::print;
 #[derive(Debug, Subcommand)]
 pub(crate) enum ElectionCommand {
     /// Show the leader, its value and the candidates
+    #[command(mut_arg("wait", |wait| wait.help("Wait up to this long for a change; only the flag has this effect")))]
     Get(GetArgs),
     /// Change the leader's value
     Proclaim(ProclaimArgs),
@@ -53,18 +55,28 @@ pub(crate) struct HandOverArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(command: ElectionCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: ElectionCommand, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     match command {
-        ElectionCommand::Get(args) => get(&args),
+        ElectionCommand::Get(args) => {
+            get(&args, matches.and_then(|matches| matches.subcommand_matches("get")))
+        }
         ElectionCommand::Proclaim(args) => proclaim(args),
         ElectionCommand::Resign(args) => resign(args),
         ElectionCommand::HandOver(args) => hand_over(args),
     }
 }
 
-fn get(args: &GetArgs) -> Result<(), Failure> {
+fn get(args: &GetArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    read(client.get_election(&args.name, consistency(&args.read)), &args.output, print::election)
+    // A command under `holdfast elect` inherits a HOLDFAST_WAIT that is meant for the campaign.
+    let is_flag = matches.and_then(|matches| matches.value_source("wait")) == Some(ValueSource::CommandLine);
+    let election = async {
+        if let Some(wait) = args.wait.filter(|_| is_flag) {
+            client.get_after(&args.name, args.since, wait).await?;
+        }
+        client.get_election(&args.name, consistency(&args.read)).await
+    };
+    read(election, &args.output, print::election)
 }
 
 fn proclaim(args: ProclaimArgs) -> Result<(), Failure> {

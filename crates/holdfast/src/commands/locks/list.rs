@@ -57,6 +57,9 @@ pub(crate) fn run(args: &ListArgs) -> Result<(), Failure> {
         Ok(list)
     };
     read(list, &args.output, print::list)?;
+    if args.read.stale && !args.output.json {
+        note("this is one node's state, which may be old");
+    }
     if unlisted > 0 {
         note("other locks refuse callers that do not wait: see `holdfast list --contended`");
     }
