@@ -1,4 +1,4 @@
 //! The console, load balancers and unusual HTTP clients.
 
+mod console;
 mod load_balancers;
-mod page;

@@ -2,6 +2,7 @@
 
 mod access;
 mod cluster;
+mod console;
 mod elections;
 mod events;
 mod force;
@@ -11,7 +12,6 @@ mod many;
 mod openapi;
 mod overview;
 mod owners;
-mod page;
 mod params;
 mod prefixes;
 mod router;
@@ -126,7 +126,7 @@ fn table() -> Vec<Entry> {
 
 /// The router of a running node.
 pub(crate) fn router(app: &Arc<App>) -> Router {
-    router::with_page(app, router::build(app, table()))
+    router::with_console(app, router::build(app, table()))
 }
 
 /// The router of the port that `health_listen` names.

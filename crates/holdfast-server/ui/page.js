@@ -3,7 +3,7 @@
 // Data flows one way. The connection and the user's actions change `state`, and `render` draws all of `state`.
 // Every text from the API passes through `foreign`. Every time is a span from the API plus the monotonic clock.
 //
-// A new module also needs a line in the table of src/routes/page.rs.
+// A new module also needs a line in the table of src/routes/console.rs.
 
 import { ACTIONS, followLink, openLink, search, submitEnding, submitKey } from './js/actions.js';
 import { followCluster, reconnect } from './js/connection.js';

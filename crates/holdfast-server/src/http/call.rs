@@ -35,7 +35,7 @@ pub(crate) struct CallState {
     /// Whether a trace or the debug log shows the name.
     pub(super) shows_name: AtomicBool,
     pub(super) has_unread_body: AtomicBool,
-    /// The `Origin`, if the page of a member has sent the request.
+    /// The `Origin`, if the console of a member has sent the request.
     pub(super) member_origin: OnceLock<Box<HeaderValue>>,
 }
 

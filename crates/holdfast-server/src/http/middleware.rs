@@ -186,8 +186,8 @@ impl Endpoint {
             call.member_origin.get_or_init(|| Box::new(origin));
             return Ok(());
         }
-        // Browsers send an `Origin` for a script module. The page must load wherever its reads are served.
-        if self.route.is_page_file && is_same_origin(head) {
+        // Browsers send an `Origin` for a script module. The console must load wherever its reads are served.
+        if self.route.is_console_file && is_same_origin(head) {
             return Ok(());
         }
         let side = if call.connection.shared.is_loopback() { Side::Local } else { Side::Remote };

@@ -26,7 +26,7 @@ pub(crate) struct Route {
     pub(crate) schemes: Schemes,
     pub(crate) body_len_max: usize,
     /// Whether it serves a file of the console.
-    pub(crate) is_page_file: bool,
+    pub(crate) is_console_file: bool,
 }
 
 impl Route {
@@ -38,7 +38,7 @@ impl Route {
             operation: None,
             schemes: Schemes::Bearer,
             body_len_max: BODY_LEN_MAX,
-            is_page_file: false,
+            is_console_file: false,
         }
     }
 }

@@ -17,7 +17,7 @@ use utoipa::openapi::path::{self, ParameterIn};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa_axum::router::UtoipaMethodRouter;
 
-use super::page;
+use super::console;
 use crate::http::{ApiError, App, Parameters, Route, RouteLayer, Schemes};
 
 /// One method of one path.
@@ -89,7 +89,7 @@ impl Entry {
             operation: self.operation,
             schemes: self.schemes,
             body_len_max: self.body_len_max,
-            is_page_file: false,
+            is_console_file: false,
             parameters: Some(Parameters::new(&self.path, query.chain(name).collect())),
         }
     }
@@ -115,14 +115,14 @@ pub(super) fn build(app: &Arc<App>, table: Vec<Entry>) -> Router {
 }
 
 /// Adds the console. For programs, `/` stays an unknown path.
-pub(super) fn with_page(app: &Arc<App>, mut router: Router) -> Router {
-    for (path, file) in page::files() {
-        let route = Route { is_page_file: true, ..Route::fallback(Some("/ui".into())) };
+pub(super) fn with_console(app: &Arc<App>, mut router: Router) -> Router {
+    for (path, file) in console::files() {
+        let route = Route { is_console_file: true, ..Route::fallback(Some("/ui".into())) };
         let methods = file.fallback_service(other_methods(["GET"].into_iter()));
         router = router.route(path, methods.layer(RouteLayer::new(app, route)).with_state(app.clone()));
     }
     let root = any(|head: Parts| async move {
-        match page::redirect(&head) {
+        match console::redirect(&head) {
             Some(redirect) => redirect,
             None => unknown_path(head.uri).await.into_response(),
         }

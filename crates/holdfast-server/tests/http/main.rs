@@ -4,6 +4,7 @@
 
 mod browser;
 mod client;
+mod console;
 mod elections;
 mod errors;
 mod hold_options;
@@ -14,7 +15,6 @@ mod many;
 mod names;
 mod operations;
 mod origins;
-mod page;
 mod secrets;
 mod sessions;
 mod several_nodes;

@@ -27,7 +27,7 @@ async fn the_lock_that_is_longest_without_progress_comes_first_however_many_lock
     page.visit(client.url()).await;
     page.shows("#attention .good", &["No lock is stuck"]).await;
 
-    // A lost race needs no attention. A refusal is no event, so the page has to ask.
+    // A lost race needs no attention. A refusal is no event, so the console has to ask.
     hold(&client, &attempt("backup", "db-1:7")).await;
     page.shows("#totals", &["Held\n1"]).await;
     assert_eq!(typed(client.url(), "lock backup --no-wait --owner db-2:9 -- true").await.status, 75);

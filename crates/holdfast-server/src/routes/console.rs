@@ -65,7 +65,7 @@ pub(super) fn files() -> impl Iterator<Item = (&'static str, MethodRouter<Arc<Ap
     pages.into_iter().chain(styles).chain(scripts)
 }
 
-/// Sends a browser that opens `/` to the page.
+/// Sends a browser that opens `/` to the console.
 pub(super) fn redirect(head: &Parts) -> Option<Response> {
     let mut ranges =
         head.headers.get_all(ACCEPT).iter().flat_map(|it| it.to_str()).flat_map(|it| it.split(','));
