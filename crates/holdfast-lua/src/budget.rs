@@ -16,27 +16,28 @@ pub(crate) struct Budget {
     thread_time_at_start: Option<Duration>,
     /// Until this much real time has passed, the budget cannot be spent.
     next_check: Duration,
-    used: Duration,
 }
 
 impl Budget {
     pub(crate) fn start(limit: Duration) -> Self {
         let started = Instant::now();
-        Self { limit, started, thread_time_at_start: None, next_check: UNMEASURED, used: Duration::ZERO }
+        Self { limit, started, thread_time_at_start: None, next_check: UNMEASURED }
     }
 
-    /// The time used so far. It lags while it is below the limit, and never goes down.
+    /// The time used so far. It never goes down.
     pub(crate) fn used(&mut self) -> Duration {
         let elapsed = self.started.elapsed();
-        if elapsed >= self.next_check {
-            let now = thread_time();
-            self.used = (now - *self.thread_time_at_start.get_or_insert(now)).min(elapsed);
-            self.next_check = elapsed + self.limit.saturating_sub(self.used);
+        if elapsed < UNMEASURED {
+            return Duration::ZERO;
         }
-        self.used
+        let now = thread_time();
+        let used = (now - *self.thread_time_at_start.get_or_insert(now)).min(elapsed);
+        self.next_check = elapsed + self.limit.saturating_sub(used);
+        used
     }
 
+    /// Reads the thread's clock only if the answer can be yes.
     pub(crate) fn is_spent(&mut self) -> bool {
-        self.used() >= self.limit
+        self.started.elapsed() >= self.next_check && self.used() >= self.limit
     }
 }

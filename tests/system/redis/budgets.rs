@@ -36,7 +36,7 @@ async fn the_scripts_of_a_transaction_share_one_budget() {
 async fn a_transaction_of_scripts_that_only_compute_is_stopped_without_effect() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
-    let sha = redis.call(&["SCRIPT", "LOAD", "redis.call('incr', 'n') for i = 1, 1000000 do end"]).await;
+    let sha = redis.call(&["SCRIPT", "LOAD", "redis.call('incr', 'n') for i = 1, 300000 do end"]).await;
     let reply = repeat_in_transaction(&mut redis, &format!("EVALSHA {sha} 0"), 1_000).await;
     reply.has("its scripts need more than 1000 ms");
     assert_eq!(redis.ask("GET n").await, "nil");
