@@ -1,7 +1,8 @@
 //! The waiters of Spring Integration's `RedisLockRegistry`, which keeps one subscription for all its locks.
 //!
 //! The subscription does not show who waits, but the takes do. Spring makes two in quick succession before it sleeps.
-//! A call that does not wait makes one or three, and one that gives up makes a last one.
+//! A call that does not wait makes one or three, and one that gives up makes a last one. Two calls in a row can
+//! look like one, so the count is a guess. A forced end wakes all that were refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, Weak};
@@ -15,7 +16,7 @@ use tokio::time::Instant;
 use super::{RefusedTake, lock, ms_since, selected};
 
 /// Takes that are closer together are one burst.
-const BURST_GAP: Duration = Duration::from_millis(500);
+const BURST_GAP: Duration = Duration::from_millis(50);
 /// A registry subscribes between its first two takes. The second follows within this time.
 const SUBSCRIPTION_GAP: Duration = Duration::from_secs(2);
 const REGISTRIES_MAX: usize = 1_024;
@@ -74,8 +75,8 @@ pub(crate) struct Registries(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
-    /// Each with the time of its last subscription.
-    registries: Vec<(Weak<Registry>, Instant)>,
+    /// Each with the time of its last subscription, until a take has followed that.
+    registries: Vec<(Weak<Registry>, Option<Instant>)>,
     /// By lock and token. Each instance of a registry has one token, and one thread that tries for a lock.
     attempts: BTreeMap<LockName, BTreeMap<u64, Attempt>>,
     /// At least the number of all attempts. A review makes it exact.
@@ -89,30 +90,26 @@ struct Attempt {
     since: Instant,
     last_at: Instant,
     takes_in_burst: u64,
-    /// The burst may count a take that is not of this call.
-    may_have_extra_take: bool,
+    /// It slept before this burst, which may thus begin with the last take of an earlier call.
+    has_slept: bool,
     /// The hold that has refused it, once that is known.
     hold: Option<Fence>,
 }
 
 impl Attempt {
     fn is_asleep(&self) -> bool {
-        self.takes_in_burst == 2 || (self.may_have_extra_take && self.takes_in_burst == 3)
+        self.takes_in_burst == 2 || (self.has_slept && self.takes_in_burst == 3)
     }
 
-    fn count_take(&mut self, connection: u64, subscribed_at: Instant) {
-        let has_just_subscribed = self.takes_in_burst == 1
-            && self.last_at < subscribed_at
-            && subscribed_at.elapsed() < SUBSCRIPTION_GAP;
-        if self.last_at.elapsed() > BURST_GAP && !has_just_subscribed {
-            if !self.is_asleep() {
+    fn count_take(&mut self, connection: u64, follows_subscription: bool) {
+        if self.last_at.elapsed() > BURST_GAP {
+            self.has_slept = self.is_asleep();
+            self.takes_in_burst = 0;
+            if !self.has_slept {
                 self.since = Instant::now();
             }
-            // A call that gives up may be followed by the next at once.
-            self.may_have_extra_take = self.is_asleep();
-            self.takes_in_burst = 0;
         }
-        self.takes_in_burst += 1;
+        self.takes_in_burst = if follows_subscription { 2 } else { self.takes_in_burst + 1 };
         self.connection = connection;
         self.last_at = Instant::now();
         self.hold = None;
@@ -124,13 +121,13 @@ impl Registries {
         let registries = &mut lock(&self.0).registries;
         for (known, subscribed_at) in registries.iter_mut() {
             if let Some(known) = known.upgrade().filter(|known| **known == new) {
-                *subscribed_at = Instant::now();
+                *subscribed_at = Some(Instant::now());
                 return known;
             }
         }
         let new = Arc::new(new);
         if registries.len() < REGISTRIES_MAX {
-            registries.push((Arc::downgrade(&new), Instant::now()));
+            registries.push((Arc::downgrade(&new), Some(Instant::now())));
         }
         new
     }
@@ -145,29 +142,29 @@ impl Registries {
     ) -> bool {
         let Some(token) = take.token else { return false };
         let mut table = lock(&self.0);
-        let Some((registry, subscribed_at)) = table.registry_of(owner, &take.key) else { return false };
+        let Some((registry, follows_subscription)) = table.registry_of(owner, &take.key) else {
+            return false;
+        };
         if let Some(attempt) = table.attempts.get_mut(name).and_then(|attempts| attempts.get_mut(&token)) {
-            attempt.count_take(connection, subscribed_at);
+            attempt.count_take(connection, follows_subscription);
             return attempt.is_asleep();
         }
         if table.len >= ATTEMPTS_MAX {
             return false;
         }
-        // A take before the subscription was not noted.
-        let may_be_second = subscribed_at.elapsed() < SUBSCRIPTION_GAP;
         let attempt = Attempt {
             registry: Arc::downgrade(&registry),
             key: take.key.clone(),
             connection,
             since: Instant::now(),
             last_at: Instant::now(),
-            takes_in_burst: if may_be_second { 2 } else { 1 },
-            may_have_extra_take: may_be_second,
+            takes_in_burst: if follows_subscription { 2 } else { 1 },
+            has_slept: false,
             hold: None,
         };
         table.attempts.entry(name.clone()).or_default().insert(token, attempt);
         table.len += 1;
-        may_be_second
+        follows_subscription
     }
 
     pub(crate) fn granted(&self, key: &Key, connection: u64) {
@@ -226,12 +223,15 @@ impl Registries {
 }
 
 impl Table {
-    fn registry_of(&self, owner: &Owner, key: &Key) -> Option<(Arc<Registry>, Instant)> {
-        self.registries
-            .iter()
-            .filter_map(|(registry, subscribed_at)| Some((registry.upgrade()?, *subscribed_at)))
+    /// The registry that has made a take, and whether this is its first take right after a subscription.
+    fn registry_of(&mut self, owner: &Owner, key: &Key) -> Option<(Arc<Registry>, bool)> {
+        let (registry, subscribed_at) = self
+            .registries
+            .iter_mut()
+            .filter_map(|(registry, subscribed_at)| Some((registry.upgrade()?, subscribed_at)))
             .filter(|(registry, _)| registry.covers(owner, key))
-            .max_by_key(|(registry, _)| registry.name.len())
+            .max_by_key(|(registry, _)| registry.name.len())?;
+        Some((registry, subscribed_at.take().is_some_and(|at| at.elapsed() < SUBSCRIPTION_GAP)))
     }
 }
 
@@ -281,6 +281,14 @@ mod tests {
                 "{call}"
             );
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_call_of_a_registry_counts_from_its_subscription_until_it_gives_up() {
+        let (registries, _registry) = after_bursts("app-channel", &[]).await;
+        let take = RefusedTake { key: key(), token: Some(1), blocker: Blocker::NativeLock };
+        let is_asleep = [(); 2].map(|()| registries.refused(&key().display_name(), &take, &owner(), 1));
+        assert_eq!(is_asleep, [true, false]);
     }
 
     #[tokio::test(start_paused = true)]
