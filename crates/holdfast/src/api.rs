@@ -14,7 +14,7 @@ pub(crate) use self::args::{
 };
 pub(crate) use self::filter::FilterArgs;
 use crate::output;
-use crate::output::exit::{Failure, UNREACHABLE};
+use crate::output::exit::{Failure, UNREACHABLE, note};
 use crate::output::outage;
 use crate::process::runtime;
 
@@ -42,6 +42,13 @@ pub(crate) fn read<T, U: DeserializeOwned>(
         }
         _ => Failure::of_call(&error),
     })
+}
+
+/// Marks a table that `--stale` has read.
+pub(crate) fn note_if_stale(read: &ReadArgs, how: &OutputArgs) {
+    if read.stale && !how.json {
+        note("this is one node's state, which may be old");
+    }
 }
 
 /// Makes the call and prints the answer. The caller explains the inner error.

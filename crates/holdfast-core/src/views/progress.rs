@@ -82,10 +82,10 @@ impl LockScan {
         all
     }
 
-    /// The number of this lock's holds whose renewal is overdue.
-    pub fn overdue_holds(&self, lock: &LockName) -> usize {
+    /// Who is kept from this lock. None if nothing is known of it.
+    pub fn demand_of(&self, lock: &LockName) -> Option<Demand> {
         let filter = Filter::new(vec![NameRange::Name(lock.to_string())], Criteria::default());
-        self.entries(&filter, None).map(|entry| self.overdue(&entry).count()).sum()
+        self.entries(&filter, None).next().map(|entry| self.demand(&entry))
     }
 
     /// The time for which somebody has wanted the lock since its last grant.

@@ -3,7 +3,7 @@
 use holdfast_access::{Need, Right};
 use holdfast_api::latest::{FenceCheck, Lock, Why};
 use holdfast_core::keys::{DATABASES, Key, TakeView};
-use holdfast_core::{Fence, LockName, LockTable, LockView, PlainKey, Share, Wait};
+use holdfast_core::{Demand, Fence, LockName, LockTable, LockView, PlainKey, Share, Wait};
 use holdfast_replica::requests::Consistency;
 
 use super::answers;
@@ -102,10 +102,10 @@ impl Service {
         self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
-            let overdue = table.scan(now).overdue_holds(lock);
-            (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned, overdue)
+            let demand = table.scan(now).demand_of(lock);
+            (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned, demand)
         };
-        let (view, plain_key, done, is_owned, overdue) = self.replica.read(consistency, read).await?;
+        let (view, plain_key, done, is_owned, demand) = self.replica.read(consistency, read).await?;
         let redis_waiters = Box::pin(self.redis_clients.current_waiters(&self.replica, lock)).await;
         let shown = answers::lock(&view, plain_key, &redis_waiters, consistency);
         let mut why = sentence(&view, plain_key, shown.redis_waiting);
@@ -114,12 +114,8 @@ impl Service {
         {
             why.push_str(&format!(" A lock with a similar name is held: {:?}.", similar.as_str()));
         }
-        match overdue {
-            0 => {}
-            1 => why.push_str(" A renewal is overdue: its holder may be dead or cut off."),
-            _ => why
-                .push_str(&format!(" {overdue} renewals are overdue: their holders may be dead or cut off.")),
-        }
+        why.extend(demand.as_ref().and_then(refusals_sentence));
+        why.extend(demand.as_ref().and_then(overdue_sentence));
         if !is_owned {
             why.insert_str(0, "This cluster does not own the name, so ask the one that does. Here: ");
         }
@@ -225,6 +221,25 @@ fn sentence(view: &LockView, plain_key: Option<PlainKey>, redis_waiting: u64) ->
     }
 }
 
+/// Explains a lock that is stuck without a queue.
+fn refusals_sentence(demand: &Demand) -> Option<String> {
+    let Demand { refused_during_hold, no_progress_ms, .. } = demand;
+    (demand.waiters == 0 && demand.is_stuck()).then(|| {
+        format!(
+            " It has refused {refused_during_hold} attempts in {} s without a new grant.",
+            seconds(*no_progress_ms)
+        )
+    })
+}
+
+fn overdue_sentence(demand: &Demand) -> Option<String> {
+    match demand.overdue {
+        0 => None,
+        1 => Some(" A renewal is overdue: its holder may be dead or cut off.".into()),
+        many => Some(format!(" {many} renewals are overdue: their holders may be dead or cut off.")),
+    }
+}
+
 fn waiting_words(queued: u64, at_redis_ports: u64) -> String {
     let in_queue = match queued {
         1 => "1 waits and goes before you".to_owned(),
@@ -242,4 +257,18 @@ fn waiting_words(queued: u64, at_redis_ports: u64) -> String {
 /// In seconds, with one digit behind the point.
 fn seconds(ms: u64) -> String {
     format!("{}.{}", ms / 1_000, ms % 1_000 / 100)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn why_names_refusals_once_they_make_the_lock_stuck() {
+        let after = |no_progress_ms| {
+            refusals_sentence(&Demand { refused_during_hold: 10, no_progress_ms, ..Demand::default() })
+        };
+        assert_eq!(after(5_000), None);
+        assert_eq!(after(70_000).unwrap(), " It has refused 10 attempts in 70.0 s without a new grant.");
+    }
 }

@@ -13,7 +13,7 @@ use crate::output::print;
 #[derive(Debug, Subcommand)]
 pub(crate) enum ElectionCommand {
     /// Show the leader, its value and the candidates
-    #[command(mut_arg("wait", |wait| wait.help("Wait up to this long for a change; only the flag has this effect")))]
+    #[command(mut_arg("wait", |wait| wait.help("Wait up to this long for a change. The variable causes no wait; neither goes with --stale")))]
     Get(GetArgs),
     /// Change the leader's value
     Proclaim(ProclaimArgs),
@@ -70,13 +70,15 @@ fn get(args: &GetArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let client = client(&args.client)?;
     // A command under `holdfast elect` inherits a HOLDFAST_WAIT that is meant for the campaign.
     let is_flag = matches.and_then(|matches| matches.value_source("wait")) == Some(ValueSource::CommandLine);
-    let election = async {
-        if let Some(wait) = args.wait.filter(|_| is_flag) {
-            client.get_after(&args.name, args.since, wait).await?;
-        }
-        client.get_election(&args.name, consistency(&args.read)).await
+    let election = client.get_election(&args.name, consistency(&args.read));
+    let Some(wait) = args.wait.filter(|_| is_flag) else {
+        return read(election, &args.output, print::election);
     };
-    read(election, &args.output, print::election)
+    let after_change = async {
+        client.get_after(&args.name, args.since, wait).await?;
+        election.await
+    };
+    answer(after_change, &args.output, print::election)
 }
 
 fn proclaim(args: ProclaimArgs) -> Result<(), Failure> {

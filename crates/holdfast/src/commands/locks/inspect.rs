@@ -6,7 +6,8 @@ use clap::Args;
 use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
 
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, parse_list_limit, read, required_token,
+    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, note_if_stale, parse_list_limit, read,
+    required_token,
 };
 use crate::output::exit::{Failure, LOST};
 use crate::output::{duration, print};
@@ -151,7 +152,9 @@ pub(crate) fn history(args: HistoryArgs) -> Result<(), Failure> {
         client.read::<PastHolds>("/v1/locks/-/history", &query, consistency(&args.read)),
         &args.output,
         history_text,
-    )
+    )?;
+    note_if_stale(&args.read, &args.output);
+    Ok(())
 }
 
 fn history_text(page: &PastHolds) -> String {

@@ -6,7 +6,8 @@ use holdfast_api::latest::Overview;
 use holdfast_client::Page;
 
 use crate::api::{
-    ClientArgs, FilterArgs, OutputArgs, ReadArgs, client, consistency, given, parse_list_limit, read,
+    ClientArgs, FilterArgs, OutputArgs, ReadArgs, client, consistency, given, note_if_stale,
+    parse_list_limit, read,
 };
 use crate::output::exit::{Failure, note};
 use crate::output::{contention, print};
@@ -57,9 +58,7 @@ pub(crate) fn run(args: &ListArgs) -> Result<(), Failure> {
         Ok(list)
     };
     read(list, &args.output, print::list)?;
-    if args.read.stale && !args.output.json {
-        note("this is one node's state, which may be old");
-    }
+    note_if_stale(&args.read, &args.output);
     if unlisted > 0 {
         note("other locks refuse callers that do not wait: see `holdfast list --contended`");
     }
