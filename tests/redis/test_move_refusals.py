@@ -26,9 +26,14 @@ def test_what_has_passed_through_stops_the_take_over_until_it_is_forgotten(move)
         assert cause in move.refusal()
         move.does("redis", "forget")
     move.take_over("--dry-run", "--observe=0s")
-    with pytest.raises(redis.ResponseError):
-        move.ports[2].ask("SET", "lock:a", "x" * 70_000)
-    assert "65536 bytes" in move.refusal()
+
+
+def test_a_size_that_is_refused_right_after_forget_stops_the_take_over(move):
+    for port in move.start().ports:
+        move.does("redis", "forget")
+        with pytest.raises(redis.ResponseError):
+            port.ask("SET", "lock:a", "x" * 70_000)
+        assert "65536 bytes" in move.refusal()
 
 
 def test_keys_that_cannot_move_stop_the_take_over(move):

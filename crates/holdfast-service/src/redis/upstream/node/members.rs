@@ -29,6 +29,8 @@ pub(crate) enum Question {
     Observe(Duration),
     /// How often the member's commands may have made each of these writes.
     Explain(Vec<Write>),
+    /// From now on, notes belong to this generation of the traffic.
+    BeginGeneration(u64),
 }
 
 /// What a member says about itself.
@@ -77,10 +79,12 @@ impl Reports {
 
     /// Adds what the members have not committed yet.
     pub(crate) fn complete(&self, mut traffic: Traffic) -> Traffic {
-        for report in self.by_node.values().filter(|report| report.pending.generation == traffic.generation) {
+        for report in self.by_node.values() {
             traffic.strays.extend(report.pending.strays.iter().cloned());
-            traffic.names.extend(report.pending.names.iter().cloned());
-            traffic.unsupported.extend(report.pending.unsupported.iter().cloned());
+            if report.pending.generation == traffic.generation {
+                traffic.names.extend(report.pending.names.iter().cloned());
+                traffic.unsupported.extend(report.pending.unsupported.iter().cloned());
+            }
         }
         traffic
     }
@@ -129,6 +133,10 @@ impl Upstream {
                 let own =
                     |write| local.observation.as_ref().map_or(0, |observation| observation.explains(write));
                 encode(&writes.iter().map(own).collect::<Vec<_>>())
+            }
+            Ok(Question::BeginGeneration(generation)) => {
+                self.local().notes.begin_generation(generation);
+                encode(&true)
             }
             Err(_) => Bytes::new(),
         }

@@ -45,12 +45,17 @@ impl Notes {
         }
     }
 
+    /// Drops the notes of earlier generations. The strays belong to none, and stay.
+    pub(super) fn begin_generation(&mut self, generation: u64) {
+        if generation > self.pending.generation {
+            let strays = std::mem::take(&mut self.pending.strays);
+            *self = Self { pending: Traffic { generation, strays, ..Traffic::default() }, ..Self::default() };
+        }
+    }
+
     /// Learns what the cluster knows already, and starts again when an operator has emptied that.
     pub(crate) fn follow(&mut self, committed: &Traffic) {
-        if committed.generation > self.pending.generation {
-            *self = Self::default();
-            self.pending.generation = committed.generation;
-        }
+        self.begin_generation(committed.generation);
         self.pending
             .strays
             .retain(|key| committed.strays.len() < TRAFFIC_NAMES_MAX && !committed.strays.contains(key));
@@ -139,6 +144,20 @@ mod tests {
             assert!(notes.pending.names.contains(odd.as_bytes()), "{odd}");
         }
         assert!(notes.pending.names.len() < 50);
+    }
+
+    #[test]
+    fn a_new_generation_keeps_the_strays_and_what_is_noted_before_the_node_applies_it() {
+        let mut notes = Notes::default();
+        notes.add_unsupported("before");
+        notes.add_stray(0, b"lock:a");
+        notes.begin_generation(1);
+        notes.add_unsupported("after");
+        for generation in [0, 1] {
+            notes.follow(&Traffic { generation, ..Traffic::default() });
+        }
+        assert_eq!(notes.pending.unsupported, ["after".to_owned()].into());
+        assert_eq!(notes.pending.strays.len(), 1);
     }
 
     #[test]

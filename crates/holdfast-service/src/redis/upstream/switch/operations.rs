@@ -13,7 +13,7 @@ use super::pause::step;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
-use crate::redis::upstream::node::{Upstream, kind_of};
+use crate::redis::upstream::node::{Question, Upstream, kind_of};
 
 impl Upstream {
     /// Shows who answers, what has passed through, and what stands in the way.
@@ -51,7 +51,11 @@ impl Upstream {
     /// Forgets the keys and the commands that have passed through.
     pub async fn forget(&self, context: &RequestContext) -> ServiceResult<RedisStatus> {
         let work = || async {
-            step(self, self.settled_state().await?.revision, Transition::Forget).await?;
+            let before = self.settled_state().await?;
+            step(self, before.revision, Transition::Forget).await?;
+            // A member that learnt of it only from the log would also forget what it has noted after this call.
+            let begin = Question::BeginGeneration(before.traffic.generation + 1);
+            self.ask::<bool>(&begin, &mut BTreeSet::new()).await;
             self.read_status().await
         };
         self.service.run(context, Operation::MoveRedis, Scope::Any, work).await
