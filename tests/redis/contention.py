@@ -44,7 +44,6 @@ class Contender(threading.Thread):
         self.contest, self.settings = contest, settings
         self.lock = None
         self.last_error = None
-        self.failed_releases = []
 
     def first_grant(self, since):
         """When it was granted the lock for a take that began after `since`."""
@@ -84,11 +83,7 @@ class Contender(threading.Thread):
         self.contest.holds.append(hold)
         self.contest.is_over.wait(self.contest.hold_s)
         hold.until = min(hold.until, time.monotonic())
-        try:
-            self.lock.release()
-        except Exception as error:
-            self.failed_releases.append(error)
-            raise
+        self.lock.release()
 
 
 def stalled(clients, since, patience_s=PATIENCE_S):
