@@ -24,14 +24,22 @@ class FencedLock(Protocol):
     def fence(self) -> int: ...
 
     def release(self) -> bool:
-        """Returns false if the store says that the lock was not held."""
+        """Returns false if the store's answer shows that the lock was lost."""
 
 
 class RedisPyLock(ExitStack):
+    not_owned: type[Exception] = LockNotOwnedError
+
     def __init__(self, address: Address) -> None:
         super().__init__()
-        self.client = self.enter_context(redis.Redis(*address, socket_timeout=30))
+        self.connections = 0
+        on_connect = cast(Callable[[], None], self.on_connect)  # redis-py's annotation lacks the connection.
+        self.client = self.enter_context(redis.Redis(*address, socket_timeout=30, redis_connect_func=on_connect))
         self.lock = self.client.lock("lock:invoices", timeout=TTL_S, sleep=WORK_S)
+
+    def on_connect(self, connection: redis.Connection) -> None:
+        self.connections += 1
+        connection.on_connect()  # type: ignore[no-untyped-call]
 
     def take(self) -> bool:
         return bool(self.lock.acquire(blocking_timeout=1))
@@ -40,10 +48,12 @@ class RedisPyLock(ExitStack):
         return cast(int, self.client.incr("lock:invoices:fence"))
 
     def release(self) -> bool:
+        connections_before = self.connections
         try:
             self.lock.release()
-        except LockNotOwnedError:
-            return False
+        except self.not_owned:
+            # redis-py repeats a command on a new connection. The first try may have released the lock.
+            return self.connections > connections_before
         return True
 
 

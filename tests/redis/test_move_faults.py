@@ -11,10 +11,12 @@ from fenced_workers import TTL_S, Findings, RedisPyLock, Workers
 from libraries.drivers import Java
 from locks import Settings
 from moves import OLD_REDIS
-from servers import eventually
+from servers import SingleRedis, eventually
 
 
 class PythonRedisLock(RedisPyLock):
+    not_owned = redis_lock.NotAcquired
+
     def __init__(self, address):
         super().__init__(address)
         self.lock = redis_lock.Lock(self.client, "stock", expire=TTL_S)
@@ -24,13 +26,6 @@ class PythonRedisLock(RedisPyLock):
 
     def fence(self):
         return self.client.incr("lock:stock:fence")
-
-    def release(self):
-        try:
-            self.lock.release()
-        except redis_lock.NotAcquired:
-            return False
-        return True
 
 
 class Redisson(Java):
@@ -69,6 +64,21 @@ def deployed(move, keep):
 def go_on(teams):
     for team in teams:
         team.wait_for_holds(3)
+
+
+@pytest.mark.parametrize("library", [RedisPyLock, PythonRedisLock])
+def test_a_refused_release_counts_as_a_lost_hold_unless_the_client_has_reconnected(keep, library):
+    server = keep(SingleRedis())
+    server.start(OLD_REDIS)
+    lock = keep(library(server.address))
+    assert lock.take()
+    server.address.ask("FLUSHALL")
+    assert not lock.release()
+
+    assert lock.take()
+    server.address.ask("FLUSHALL")
+    server.address.ask("CLIENT", "KILL", "TYPE", "normal")
+    assert lock.release()
 
 
 def test_the_workers_have_two_holders_if_only_the_address_changes(move, keep):
