@@ -291,7 +291,12 @@ impl World {
         match self.upgrade.filter(|at| executor::now() < *at) {
             // The time of the upgrade also chooses the released program that runs until then.
             Some(at) => {
-                let released = [ClusterVersion::FIRST, ClusterVersion::SECOND, ClusterVersion::THIRD];
+                let released = [
+                    ClusterVersion::FIRST,
+                    ClusterVersion::SECOND,
+                    ClusterVersion::THIRD,
+                    ClusterVersion::FOURTH,
+                ];
                 let newest = released[(at / MS) as usize % released.len()];
                 VersionRange { newest, ..VersionRange::SUPPORTED }
             }

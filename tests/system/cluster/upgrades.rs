@@ -105,6 +105,12 @@ async fn a_rolling_upgrade_from_version_3_fails_no_call_under_load() {
     rolling_upgrade("holdfast-abe3b41", 3).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_4_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-6a26efb", 4).await;
+}
+
 #[tokio::test]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn the_keys_of_version_3_work_at_every_step_of_an_upgrade() {
@@ -137,7 +143,7 @@ async fn the_keys_of_version_3_work_at_every_step_of_an_upgrade() {
         restart(cluster.node(id), &holdfast()).await;
         cluster.ready().await;
     }
-    all_are_at(&cluster, 4).await;
+    all_are_at(&cluster, 5).await;
     let reads = ["GET job:1-1", "ZRANK sorted 3-3", "RENAME list moved", "LLEN moved"];
     assert_eq!(cluster.node(1).redis().await.pipeline(&reads).await, "[t, 8, OK, 9]");
     cluster.equal_digests(&cluster.ids()).await;

@@ -23,6 +23,8 @@ impl ClusterVersion {
     pub const THIRD: Self = Self(3);
     /// Bounds the expiries of one entry. Adds corrections of the Unix time, the bytes of each caller's keys, and copies of keys.
     pub const FOURTH: Self = Self(4);
+    /// Adds the record of a take-over from Redis, and a history that is stored by the name of the lock.
+    pub const FIFTH: Self = Self(5);
 }
 
 impl Default for ClusterVersion {
@@ -48,7 +50,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// The versions that this program supports.
-    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FOURTH };
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FIFTH };
 
     /// Whether it has this version.
     pub fn contains(self, version: ClusterVersion) -> bool {
