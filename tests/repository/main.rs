@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
 mod alerts;
+mod api_types;
 mod codes;
 mod dependencies;
 mod files;

@@ -2,6 +2,7 @@
 
 #![allow(deprecated, reason = "it uses the old names")]
 
+mod paths;
 mod shapes;
 
 use std::error::Error;

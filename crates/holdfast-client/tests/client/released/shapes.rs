@@ -1,6 +1,7 @@
-//! A literal of every public struct of version 0.1.0, and an exhaustive match on every enum.
+//! A literal of every released struct, and an exhaustive match on every enum.
 //!
-//! If this does not compile because a type of `holdfast-api` has grown, put its old shape into that crate's `v0_1.rs`.
+//! If this does not compile because a type of `holdfast-api` has grown, do not edit it. "Released API types" in
+//! `docs/decisions/0010-cluster-version.md` says where the new field goes.
 
 macro_rules! structs {
     ($($name:ident { $($field:ident: $type:ty),* })*) => {$(
@@ -174,5 +175,90 @@ mod api {
             UpgradePending }
         AttemptState { Queued, Held, Ended, Unknown }
         TokenError { Length(_), Alphabet }
+    }
+}
+
+mod added_until_0_4 {
+    use std::collections::BTreeMap;
+
+    use holdfast_client::api::*;
+    use holdfast_client::{Search, WaitNotice};
+    use holdfast_core::{Fence, HoldOptions, Metadata, Owner, Prefixes, Share, Ttl, Wait};
+
+    structs! {
+        Search { text: Option<String>, owner: Option<String>, has_waiters: bool }
+        WhoAmI { caller: Option<String>, proof: String, enforced: bool, revision: u64, known: bool, read: Vec<String>,
+            hold: Vec<String>, operate: Vec<String>, admin: bool, metrics: bool }
+        AccessText { revision: u64, text: String }
+        AccessApplied { revision: u64, replaced: u64, not_confirmed: Vec<u64> }
+        ApplyAccessRequest { text: String, replaces: u64 }
+        GrantedLock { name: String, fence: u64, slots: Vec<u32> }
+        MemberUrl { id: u64, client_url: String }
+        PlainCaller { node_id: u64, address: String, caller: Option<String>, last_seen_ms: u64 }
+        OwnerHolds { holds: Vec<OwnerHold>, holds_total: u64, waits: Vec<OwnerWait>, waits_total: u64,
+            max_fence: Option<u64> }
+        OwnerHold { name: String, owner: String, fence: u64 }
+        OwnerWait { name: String, owner: String }
+        OwnerReleased { released: u64, left: u64, remaining: u64, skipped: u64 }
+        ForceReleaseAllRequest { owner: String, reason: String, max_fence: Option<u64>, prefix: Option<String>,
+            by: Option<String> }
+        ForceEndSessionRequest { reason: String, by: Option<String> }
+        Activity { covers_ms: u64, step_ms: u64, grants: Vec<u64>, waits: Vec<u64>, longest_wait_ms: u64,
+            losses: Vec<LostHold>, losses_total: u64 }
+        LostHold { name: String, owner: String, cause: String, age_ms: u64, count: u64, state: LockState }
+        LockDetails { lock: latest::Lock, holder_options: Vec<AttemptOptions>, waiter_options: Vec<AttemptOptions>,
+            done: Option<DoneRun> }
+        AttemptOptions { since: Option<String>, mode: Mode, permits: Option<u32>, session: Option<String>,
+            delay_ms: u64, min_hold_ms: u64, period_ms: Option<u64>, together_count: u64, together_with: Vec<String>,
+            proclaimed: bool }
+        ClusterEvent { event: String, node_id: Option<u64>, detail: String, age_ms: u64 }
+        StatusEvent { event: String, cluster: latest::Cluster, warnings: Vec<ReadyWarning>, access_revision: u64,
+            certificates_expire_in_ms: Option<u64>, page_urls: Vec<String> }
+        ClusterPrefixes { revision: u64, own: Vec<String>, except: Vec<String>, last_fence: u64,
+            foreign_locks: Vec<String>, hidden: u64 }
+        PrefixChange { replaces: u64, prefixes: Prefixes, fences_above: Fence }
+        SetPrefixesRequest { own: Vec<String>, replaces: u64, except: Vec<String>, fences_above: u64 }
+        RedisOverview { bytes: u64, totals: KeyTotals, prefixes: Vec<KeyTotals>, nodes: Vec<RedisPortStatus>,
+            clients: Vec<RedisClients>, restricted: bool }
+        KeyTotals { prefix: String, keys: u64, taken: u64, never_expiring: u64, bytes: u64 }
+        RedisPortStatus { id: u64, bytes_max: u64, connections: u64, commands: u64, errors: BTreeMap<String, u64> }
+        RedisClients { owner: String, library: String, connections: u64, blocked: u64, subscribed: u64 }
+        RedisWaiter { owner: String, method: String, waiting_ms: u64 }
+        PlainKey { expires_in_ms: Option<u64> }
+        Acquisition { wait: Wait, token: Option<Token>, session: Option<(String, Token)>, owner: Owner, ttl: Ttl,
+            metadata: Metadata, share: Share, options: HoldOptions }
+        SessionRenewed { session: Session, forced: Vec<Fenced> }
+        Overview { totals: LockTotals, sessions: u64, contended: Vec<LockSummary>, locks: Vec<LockSummary>,
+            next: Option<String>, prefixes: Vec<PrefixTotals>, prefixes_total: u64, losses: Vec<LostHold>,
+            losses_total: u64, timeline: Timeline, complete: bool, covers_ms: u64, restricted: bool, age_ms: u64,
+            seq: u64, stale: bool }
+        LockTotals { locks: u64, held: u64, contended: u64, waiting: u64, standby: u64, refused: u64, lost: u64 }
+        HostSummary { host: String, overdue: u64, expires_in_ms: Option<u64>, lost: u64, lost_ms_ago: Option<u64>,
+            first_lock: String }
+        PrefixTotals { prefix: String, totals: LockTotals }
+        LockSummary { name: String, holders: u64, hold: Option<HoldSummary>, election: bool, silent: bool,
+            limit: Option<u32>, permits_out: Option<u64>, delay_ms: Option<u64>, contended: bool, waiting: u64,
+            longest_wait_ms: u64, waited_ms: u64, refused: u64, refused_during_hold: u64,
+            last_refused_owner: Option<String>, last_refused_ms_ago: Option<u64>, lost: u64 }
+        HoldSummary { owner: String, caller: Option<String>, fence: u64, held_ms: u64, ttl_ms: Option<u64>,
+            expires_in_ms: Option<u64>, session: Option<String> }
+        Timeline { step_ms: u64, covers_ms: u64, steps: Vec<TimelineStep> }
+        TimelineStep { grants: u64, refusals: u64, losses: u64, waited: Durations, held: Durations }
+        Durations { count: u64, total_ms: u64, longest_ms: u64 }
+        NodeList { nodes: Vec<NodeReport> }
+        NodeReport { id: u64, disk_free_bytes: u64, disk_total_bytes: u64, fsync_us: u64,
+            certificates_expire_in_ms: Option<u64>, last_backup_ms_ago: Option<u64>, backup_every_ms: Option<u64>,
+            warnings: Vec<ReadyWarning> }
+        RedisStatus { store: RedisStore, patterns: Vec<String>, keys: Vec<String>, problems: Vec<String>,
+            progress: Option<String>, nodes: Vec<RedisNode> }
+        RedisNode { id: u64, upstream: Option<String>, upstream_version: Option<String>, forwarded: u64 }
+        RedisSwitched { store: RedisStore, was_done: bool, keys: u64, pause_ms: u64 }
+        TakeOverRequest { patterns: Vec<String>, dry_run: bool, observe_ms: Option<u64> }
+        HandBackRequest { new_redis: bool }
+    }
+
+    enums! {
+        RedisStore { Upstream, TakingOver, Cluster, HandingBack, Undecided }
+        WaitNotice { Waiting { lock: _, holder: _ }, NotGranted { lock: _, holder: _ } }
     }
 }
