@@ -73,7 +73,7 @@ class RealNodeTest extends Contract {
                 var files = Files.walk(jar.getPath("/"))) {
             assertThat(files.map(Path::toString).filter(it -> it.endsWith(".class")))
                     .isNotEmpty()
-                    .allMatch(it -> it.startsWith("/holdfast/client/"));
+                    .allMatch(it -> it.startsWith("/holdfast/client/") || it.equals("/module-info.class"));
         }
     }
 }
