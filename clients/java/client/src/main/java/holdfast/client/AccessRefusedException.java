@@ -4,7 +4,8 @@ package holdfast.client;
 public final class AccessRefusedException extends RefusedException {
     private static final long serialVersionUID = 1;
 
-    AccessRefusedException(String code, String message) {
+    /** Makes the exception, as for a mock in a test. */
+    public AccessRefusedException(String code, String message) {
         super(code, message);
     }
 }

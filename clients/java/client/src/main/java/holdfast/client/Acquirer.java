@@ -38,10 +38,9 @@ final class Acquirer {
 
     Lease adopt(Target target, String token) {
         leases.checkOpen();
-        Outcome outcome = leases.cluster()
+        Outcome outcome = Futures.join(leases.cluster()
                 .call(target.renew(token, Map.of()), target.grantFor(token))
-                .outcome()
-                .join();
+                .outcome());
         Outcome.Answer answer = Errors.grantOf(outcome, target, 0);
         // The hold may be a run of a schedule. Any other hold ignores its completion.
         Options options =
@@ -133,7 +132,8 @@ final class Acquirer {
         Futures.always(lease.ended(), () -> tell(it -> it.onEnded(pattern, since(granted))));
         Futures.always(
                 lease.stopSignal(),
-                () -> tell(it -> it.onLost(pattern, lease.stopSignal().join().reason())));
+                () -> tell(it ->
+                        it.onLost(pattern, Futures.join(lease.stopSignal()).reason())));
         return lease;
     }
 

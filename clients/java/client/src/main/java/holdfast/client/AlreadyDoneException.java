@@ -1,6 +1,5 @@
 package holdfast.client;
 
-import holdfast.client.internal.http.Json;
 import java.time.Duration;
 
 /** A run was completed in this {@linkplain LockOptions#oncePer interval}. */
@@ -10,11 +9,12 @@ public final class AlreadyDoneException extends HoldfastException {
     private final String owner;
     private final Duration nextIn;
 
-    AlreadyDoneException(String name, Json problem) {
+    /** Makes the exception, as for a mock in a test. */
+    public AlreadyDoneException(String name, String owner, Duration nextIn) {
         super("\"%s\" was already done by \"%s\". The next run may start in %s."
-                .formatted(name, problem.text("owner"), Limits.show(problem.duration("next_in_ms"))));
-        this.owner = problem.text("owner");
-        this.nextIn = problem.duration("next_in_ms");
+                .formatted(name, owner, Limits.show(nextIn)));
+        this.owner = owner;
+        this.nextIn = nextIn;
     }
 
     /** Returns who completed the run. */

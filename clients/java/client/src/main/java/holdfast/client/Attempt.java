@@ -1,5 +1,6 @@
 package holdfast.client;
 
+import holdfast.client.internal.concurrent.Futures;
 import holdfast.client.internal.concurrent.Scheduler;
 import holdfast.client.internal.failover.Call;
 import holdfast.client.internal.failover.Cluster;
@@ -194,7 +195,7 @@ final class Attempt {
                 scheduler.at(scheduler.now() + Math.min(OVERLAP_MS, longPollMs), exchange::hangUp);
             }
             if (outcome instanceof Failure failure) {
-                retries.failed(node, failure);
+                retries.failed(node, exchange, failure);
                 if (givesUp()) {
                     return retries.summary();
                 }
@@ -229,7 +230,7 @@ final class Attempt {
                 return null;
             }
         }
-        return outcome.join();
+        return Futures.join(outcome);
     }
 
     private void noteContact() {
@@ -279,9 +280,7 @@ final class Attempt {
             lease.check();
             return lease;
         } catch (RuntimeException e) {
-            scheduler
-                    .firstOf(scheduler.now() + Release.BRIEF_MS, lease.release(Release.Mode.PLAIN))
-                    .join();
+            Futures.join(scheduler.firstOf(scheduler.now() + Release.BRIEF_MS, lease.release(Release.Mode.PLAIN)));
             throw e;
         }
     }
@@ -323,7 +322,7 @@ final class Attempt {
     private void abandonToken() {
         exchanges.forEach(Exchange::hangUp);
         if (inDoubt && !target.isSession()) {
-            new Release(leases, target, token, options.sessionLease()).abandon().join();
+            Futures.join(new Release(leases, target, token, options.sessionLease()).abandon());
         }
         inDoubt = false;
     }
@@ -331,7 +330,7 @@ final class Attempt {
     private Outcome outcomeOf(Call call) throws InterruptedException {
         try {
             await(Scheduler.NEVER, call.outcome());
-            return call.outcome().join();
+            return Futures.join(call.outcome());
         } finally {
             call.giveUp();
         }

@@ -29,6 +29,11 @@ final class CurrentHolds {
         };
     }
 
+    /** Notes that this thread's work can know of a stop signal, whichever of its holds or calls gave it. */
+    static void exposeSignals() {
+        innermostFirst().forEach(it -> it.lease().markSignalExposed());
+    }
+
     static boolean contains(Lease lease) {
         return innermostFirst().anyMatch(it -> it.lease() == lease);
     }

@@ -2,19 +2,25 @@ package holdfast.client;
 
 import holdfast.client.internal.concurrent.Scheduler;
 import holdfast.client.internal.failover.Outcome;
+import holdfast.client.internal.jobs.Renewal;
 
 /** Until when a holder may rely on its lease. Its {@link Lease} synchronizes the access. */
 final class Deadline {
+    /** A lease of hours is renewed this often, so that its job learns of a forced release. */
+    private static final long WHOLE_LIMIT_INTERVAL_MS = 3000;
+
     private final boolean inSession;
+    private final long intervalMaxMs;
     private long ttlMs;
     private long renewed = -Scheduler.NEVER;
     private long expiry = Scheduler.NEVER;
     private long maxHoldEnd = Scheduler.NEVER;
     private long nextRenewal = Scheduler.NEVER;
 
-    Deadline(long ttlMs, boolean inSession) {
+    Deadline(long ttlMs, boolean inSession, Renewal renewal) {
         this.ttlMs = ttlMs;
         this.inSession = inSession;
+        this.intervalMaxMs = renewal == Renewal.WHOLE_LIMIT ? WHOLE_LIMIT_INTERVAL_MS : Scheduler.NEVER;
     }
 
     /**
@@ -34,7 +40,7 @@ final class Deadline {
         if (!inSession) {
             long spanMs = Math.min(ttlMs, answer.body().number("ttl_ms"));
             expiry = safeEnd(renewed, spanMs);
-            nextRenewal = renewed + spanMs / 3;
+            nextRenewal = renewed + Math.min(spanMs / 3, intervalMaxMs);
         }
         if (answer.body().has("max_left_ms")) {
             maxHoldEnd = safeEnd(renewed, answer.body().number("max_left_ms"));
@@ -52,6 +58,10 @@ final class Deadline {
     /** Rights and certificates may be repaired within the lease, so a refused renewal is repeated. */
     void postponeRenewal(long now) {
         nextRenewal = now + Math.min(ttlMs / 10, 1000);
+    }
+
+    long ttlMs() {
+        return ttlMs;
     }
 
     long nextRenewal() {

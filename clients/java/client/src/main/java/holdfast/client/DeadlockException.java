@@ -8,9 +8,10 @@ public final class DeadlockException extends HoldfastException {
 
     private final List<String> cycle;
 
-    DeadlockException(List<String> cycle, String advice) {
+    /** Makes the exception, as for a mock in a test. */
+    public DeadlockException(List<String> cycle, String advice) {
         super("A wait for " + cycle + " would be a deadlock: " + advice);
-        this.cycle = cycle;
+        this.cycle = List.copyOf(cycle);
     }
 
     /** Returns the locks of the cycle, the requested one first. */

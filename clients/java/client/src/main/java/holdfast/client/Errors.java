@@ -33,7 +33,8 @@ final class Errors {
             case "deadlock" ->
                 new DeadlockException(
                         problem.texts("cycle"), "release these locks, and take them together with lockAll");
-            case "already_done" -> new AlreadyDoneException(target.name(), problem);
+            case "already_done" ->
+                new AlreadyDoneException(target.name(), problem.text("owner"), problem.duration("next_in_ms"));
             default -> loss.isPresent() ? new LockLostException(target, 0, loss.get(), "") : of(outcome);
         };
     }

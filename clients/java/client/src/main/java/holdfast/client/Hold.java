@@ -87,7 +87,11 @@ public class Hold implements AutoCloseable {
 
     /** Returns whether the work may go on. See {@link #check}. */
     public boolean isHeld() {
-        return lease.isUsable();
+        boolean isHeld = lease.isUsable();
+        if (!isHeld) {
+            lease.exposeSignal();
+        }
+        return isHeld;
     }
 
     /**
@@ -119,11 +123,13 @@ public class Hold implements AutoCloseable {
      * may block.
      */
     public CompletionStage<LockLostException> whenLost() {
+        lease.exposeSignal();
         return lease.whenLost();
     }
 
     /** Interrupts the calling thread at a loss, until the returned scope or this hold is closed. Scopes may nest. */
     public Scope interruptOnLoss() {
+        lease.exposeSignal();
         var scope = new Object();
         synchronized (threadsToInterrupt) {
             threadsToInterrupt.put(scope, Thread.currentThread());
@@ -181,7 +187,7 @@ public class Hold implements AutoCloseable {
         long ttlMs = Math.max(Limits.millis("duration", duration, 0, Limits.DAY_MS), Limits.TTL_MIN_MS);
         lease.detach();
         markClosed();
-        Errors.answerOf(lease.sendRenewal(Map.of("ttl_ms", ttlMs)).outcome().join());
+        Errors.answerOf(Futures.join(lease.sendRenewal(Map.of("ttl_ms", ttlMs)).outcome()));
     }
 
     /**
@@ -213,6 +219,18 @@ public class Hold implements AutoCloseable {
     @Override
     public String toString() {
         return "Hold of the " + lease.target() + " with fence " + fence();
+    }
+
+    /** Closes the hold after its work has returned. Work that knows of a closing client may have stopped halfway. */
+    void closeAfterReturn() {
+        if (!isClosed() && lease.options().isOnce() && lease.mayKnowOfClose()) {
+            lease.leases()
+                    .warn("The job of the " + lease.target() + " returned after the closing client told it to stop, "
+                            + "so its run does not count. If all its work is done, let it call Hold.complete().");
+            close();
+        } else {
+            complete();
+        }
     }
 
     Lease lease() {

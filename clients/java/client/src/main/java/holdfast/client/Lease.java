@@ -8,6 +8,7 @@ import holdfast.client.internal.failover.Call;
 import holdfast.client.internal.failover.Outcome;
 import holdfast.client.internal.http.Json;
 import holdfast.client.internal.http.Lane;
+import holdfast.client.internal.jobs.Renewal;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
@@ -40,6 +41,10 @@ final class Lease {
     private final AtomicReference<@Nullable CompletableFuture<Boolean>> release = new AtomicReference<>();
     private volatile boolean isWork;
     private volatile boolean isHandingOver;
+    private volatile boolean isSignalExposed;
+
+    /** The loss that was reported at the deadline, if the renewals go on past it. */
+    private final CompletableFuture<Loss> lapse = new CompletableFuture<>();
 
     private final Deadline deadline;
     private long limit = Scheduler.NEVER;
@@ -58,7 +63,7 @@ final class Lease {
         this.grant = answer.body();
         this.token = grant.text("token");
         this.session = options.sessionLease();
-        this.deadline = new Deadline(grant.number("ttl_ms"), session != null);
+        this.deadline = new Deadline(grant.number("ttl_ms"), session != null, options.renewal());
         deadline.extend(answer);
     }
 
@@ -120,6 +125,20 @@ final class Lease {
         return isWork;
     }
 
+    /** Notes that the work has seen the stop signal, or has subscribed to it. */
+    void exposeSignal() {
+        markSignalExposed();
+        CurrentHolds.exposeSignals();
+    }
+
+    void markSignalExposed() {
+        isSignalExposed = true;
+    }
+
+    boolean mayKnowOfClose() {
+        return isSignalExposed && leases.isClosing();
+    }
+
     /** Completes when the renewals stop, with the loss if there was one. */
     CompletableFuture<Optional<Loss>> ended() {
         return ended;
@@ -146,40 +165,43 @@ final class Lease {
         if (session != null && !session.isInForce()) {
             lose(LossReason.SESSION);
         }
-        overdue().ifPresent(loss -> ended.complete(Optional.of(loss)));
+        overdue().ifPresent(this::expire);
         return !ended.isDone();
     }
 
     boolean isUsable() {
-        return isInForce() && !stopSignal.isDone();
+        return isInForce() && !lapse.isDone() && !stopSignal.isDone();
     }
 
     void check() {
         if (stopSignal.isDone()) {
-            throw exception(stopSignal.join());
+            exposeSignal();
+            throw exception(Futures.join(stopSignal));
         }
-        checkInForce();
+        checkNotLost();
     }
 
     void verify() {
         check();
         long until = scheduler.now() + Math.min(VERIFY_TIMEOUT_MS, timeLeftMs());
-        apply(sendRenewal(Map.of(), until).outcome().join());
+        apply(Futures.join(sendRenewal(Map.of(), until).outcome()));
         check();
     }
 
     long timeLeftMs() {
-        long leftMs = isInForce() ? Math.max(end() - scheduler.now(), 0) : 0;
+        long leftMs = isInForce() && !lapse.isDone() ? Math.max(end() - scheduler.now(), 0) : 0;
         return session == null ? leftMs : Math.min(leftMs, session.timeLeftMs());
     }
 
     void changeTtl(long ttlMs) {
+        checkNotLost();
+        awaitRenewalWithTtl();
         checkHasTtl();
         synchronized (this) {
             deadline.changeTtl(ttlMs, scheduler.now());
         }
         setAlarm();
-        Outcome outcome = sendRenewal(Map.of("ttl_ms", ttlMs)).outcome().join();
+        Outcome outcome = Futures.join(sendRenewal(Map.of("ttl_ms", ttlMs)).outcome());
         apply(outcome);
         checkInForce();
         Errors.answerOf(outcome);
@@ -194,6 +216,7 @@ final class Lease {
     }
 
     void detach() {
+        awaitRenewalWithTtl();
         checkHasTtl();
         endWithoutLoss();
     }
@@ -201,10 +224,9 @@ final class Lease {
     /** Sends a request of a leader. */
     void send(String action, Map<String, Object> fields, Predicate<Json> usable) {
         checkInForce();
-        Outcome outcome = leases.cluster()
+        Outcome outcome = Futures.join(leases.cluster()
                 .call(target.request(Lane.RELEASE, action, token, fields), usable)
-                .outcome()
-                .join();
+                .outcome());
         LossReason.of(outcome).ifPresent(reason -> {
             lose(reason);
             checkInForce();
@@ -268,9 +290,31 @@ final class Lease {
         }
     }
 
+    private void expire(Loss loss) {
+        if (loss.reason() != LossReason.DEADLINE || options.renewal() == Renewal.UNTIL_DEADLINE) {
+            ended.complete(Optional.of(loss));
+        } else if (lapse.complete(loss)) {
+            reportLoss(loss);
+        }
+    }
+
+    /** A renewal on its way must not overwrite the TTL that the caller is about to set. */
+    private void awaitRenewalWithTtl() {
+        if (options.renewal() == Renewal.WHOLE_LIMIT) {
+            pendingRenewal().ifPresent(call -> Futures.join(call.outcome()));
+        }
+    }
+
+    private void checkNotLost() {
+        checkInForce();
+        if (lapse.isDone()) {
+            throw exception(Futures.join(lapse));
+        }
+    }
+
     private void checkInForce() {
         if (!isInForce()) {
-            throw exception(ended.join()
+            throw exception(Futures.join(ended)
                     .orElseThrow(() -> new IllegalStateException("The " + target + " was already released")));
         }
     }
@@ -283,7 +327,7 @@ final class Lease {
     }
 
     private synchronized long end() {
-        return Math.min(deadline.end(), limit);
+        return lapse.isDone() ? limit : Math.min(deadline.end(), limit);
     }
 
     private synchronized boolean isOverLimit() {
@@ -294,7 +338,7 @@ final class Lease {
         if (scheduler.now() < end()) {
             return Optional.empty();
         }
-        if (limit <= deadline.end() || deadline.reason() == LossReason.MAX_HOLD) {
+        if ((lapse.isDone() && isOverLimit()) || limit <= deadline.end() || deadline.reason() == LossReason.MAX_HOLD) {
             return Optional.of(new Loss(LossReason.MAX_HOLD, ""));
         }
         boolean isFirstRenewal = renewalError.isEmpty();
@@ -306,8 +350,8 @@ final class Lease {
     private void tick() {
         if (isInForce()) {
             startDueRenewal()
-                    .ifPresent(call -> Futures.always(
-                            call.outcome(), () -> finishRenewal(call.outcome().join())));
+                    .ifPresent(
+                            call -> Futures.always(call.outcome(), () -> finishRenewal(Futures.join(call.outcome()))));
             setAlarm();
         }
     }
@@ -316,8 +360,19 @@ final class Lease {
         if (renewal != null || scheduler.now() < deadline.nextRenewal()) {
             return Optional.empty();
         }
-        renewal = sendRenewal(Map.of(), deadline.end());
+        renewal = sendDueRenewal();
         return Optional.of(renewal);
+    }
+
+    private synchronized Call sendDueRenewal() {
+        long now = scheduler.now();
+        long roundEnd = now + Math.min(deadline.ttlMs(), leases.cluster().timeoutMs());
+        if (options.renewal() != Renewal.WHOLE_LIMIT) {
+            return sendRenewal(Map.of(), lapse.isDone() ? roundEnd : deadline.end());
+        }
+        long ttlMs = Math.min(Math.max(limit - now, Renewal.TTL_MIN.toMillis()), Limits.DAY_MS);
+        deadline.changeTtl(ttlMs, now);
+        return sendRenewal(Map.of("ttl_ms", ttlMs), roundEnd);
     }
 
     private void finishRenewal(Outcome outcome) {
@@ -368,7 +423,7 @@ final class Lease {
         if (session != null) {
             session.members.remove(this);
         }
-        ended.join().ifPresent(loss -> {
+        Futures.join(ended).ifPresent(loss -> {
             reportLoss(loss);
             if (isOverLimit()) {
                 releaseInBackground();

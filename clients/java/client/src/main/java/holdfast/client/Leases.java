@@ -84,6 +84,7 @@ final class Leases {
 
     void checkOpen() {
         if (isClosing()) {
+            CurrentHolds.exposeSignals();
             throw new IllegalStateException("The Holdfast client is closed");
         }
     }
@@ -133,7 +134,7 @@ final class Leases {
 
     private boolean awaitAll(Stream<? extends CompletableFuture<?>> futures, long timeoutMs) {
         var all = CompletableFuture.allOf(futures.toArray(CompletableFuture<?>[]::new));
-        scheduler().firstOf(scheduler().now() + timeoutMs, all).join();
+        Futures.join(scheduler().firstOf(scheduler().now() + timeoutMs, all));
         return all.isDone();
     }
 }

@@ -14,11 +14,30 @@ public final class LockBusyException extends HoldfastException {
     private final int queueLength;
     private final Duration waited;
 
+    /** Makes the exception of a single try without a known holder, as for a mock in a test. */
+    public LockBusyException(String name) {
+        this(name, null, 0, Duration.ZERO);
+    }
+
+    /** Makes the exception with all its details. */
+    public LockBusyException(String name, @Nullable Holder holder, int queueLength, Duration waited) {
+        this(name, holder, queueLength, waited, "is busy");
+    }
+
     LockBusyException(String name, Json problem, Duration waited) {
-        super("The lock \"" + name + "\" " + obstacle(problem) + advice(waited));
+        this(
+                name,
+                problem.has("holder") ? Holder.of(problem.object("holder")) : null,
+                (int) problem.number("queue_length"),
+                waited,
+                obstacle(problem));
+    }
+
+    private LockBusyException(String name, @Nullable Holder holder, int queueLength, Duration waited, String obstacle) {
+        super("The lock \"" + name + "\" " + (holder == null ? obstacle : heldBy(holder)) + advice(waited));
         this.name = name;
-        this.holder = problem.has("holder") ? Holder.of(problem.object("holder")) : null;
-        this.queueLength = (int) problem.number("queue_length");
+        this.holder = holder;
+        this.queueLength = queueLength;
         this.waited = waited;
     }
 
@@ -42,11 +61,11 @@ public final class LockBusyException extends HoldfastException {
         return waited;
     }
 
+    private static String heldBy(Holder holder) {
+        return "is held by \"" + holder.owner() + "\" (fence " + holder.fence() + ")";
+    }
+
     private static String obstacle(Json problem) {
-        Json holder = problem.object("holder");
-        if (problem.has("holder")) {
-            return "is held by \"" + holder.text("owner") + "\" (fence " + holder.number("fence") + ")";
-        }
         return problem.has("delay_ms")
                 ? "is blocked for " + Limits.show(problem.duration("delay_ms")) + " after a loss"
                 : "has earlier waiters";

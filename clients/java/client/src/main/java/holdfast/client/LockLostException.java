@@ -7,6 +7,11 @@ public final class LockLostException extends HoldfastException {
     private final String name;
     private final LossReason reason;
 
+    /** Makes the exception, as for a mock in a test. */
+    public LockLostException(String name, LossReason reason) {
+        this(Target.lock(name), 0, reason, "");
+    }
+
     LockLostException(Target target, long fence, LossReason reason, String detail) {
         super("The %s%s is lost: %s%s"
                 .formatted(

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import holdfast.client.internal.concurrent.Scheduler;
 import holdfast.client.internal.http.Json;
+import holdfast.client.internal.jobs.Renewal;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -13,7 +14,7 @@ import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
 
 /** The implementation of {@link LockOptions}. A copy is changed only before it is returned. */
-final class Options implements LockOptions {
+final class Options implements LockOptions, Renewal.Option {
     static final Options DEFAULTS = new Options();
 
     private final Map<String, Object> fields = new HashMap<>();
@@ -22,6 +23,7 @@ final class Options implements LockOptions {
     private OptionalLong waitMs = OptionalLong.empty();
     private @Nullable Lease session;
     private String pattern = "other";
+    private Renewal renewal = Renewal.UNTIL_DEADLINE;
 
     private Options() {}
 
@@ -106,6 +108,11 @@ final class Options implements LockOptions {
         return copy(it -> it.pattern = requireNonNull(pattern, "pattern"));
     }
 
+    @Override
+    public Options withRenewal(Renewal renewal) {
+        return copy(it -> it.renewal = renewal);
+    }
+
     /** Sets a field of the request. */
     Options with(String field, Object value) {
         return copy(it -> it.fields.put(field, value));
@@ -140,6 +147,10 @@ final class Options implements LockOptions {
         return session;
     }
 
+    Renewal renewal() {
+        return renewal;
+    }
+
     String metricsPattern() {
         return pattern;
     }
@@ -152,6 +163,7 @@ final class Options implements LockOptions {
         copy.waitMs = waitMs;
         copy.session = session;
         copy.pattern = pattern;
+        copy.renewal = renewal;
         change.accept(copy);
         return copy;
     }

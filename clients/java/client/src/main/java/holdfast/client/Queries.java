@@ -1,5 +1,6 @@
 package holdfast.client;
 
+import holdfast.client.internal.concurrent.Futures;
 import holdfast.client.internal.http.Json;
 import holdfast.client.internal.http.Request;
 import java.util.ArrayList;
@@ -48,20 +49,18 @@ final class Queries {
         leases.checkOpen();
         long deadline = leases.scheduler().now() + timeoutMs;
         for (String path : List.of("/readyz", "/v1/whoami")) {
-            Errors.answerOf(leases.cluster()
+            Errors.answerOf(Futures.join(leases.cluster()
                     .call(Request.get(path), it -> !it.fields().isEmpty(), deadline)
-                    .outcome()
-                    .join());
+                    .outcome()));
         }
         return leases.cluster().current().toString();
     }
 
     private Json get(String path, String requiredField) {
         leases.checkOpen();
-        return Errors.answerOf(leases.cluster()
+        return Errors.answerOf(Futures.join(leases.cluster()
                         .call(Request.get(path), it -> it.has(requiredField))
-                        .outcome()
-                        .join())
+                        .outcome()))
                 .body();
     }
 }

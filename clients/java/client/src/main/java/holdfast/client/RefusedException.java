@@ -6,7 +6,8 @@ public class RefusedException extends HoldfastException {
 
     private final String code;
 
-    RefusedException(String code, String message) {
+    /** Makes the exception, as for a mock in a test. */
+    public RefusedException(String code, String message) {
         super(message);
         this.code = code;
     }

@@ -34,13 +34,13 @@ final class Release {
 
     /** Frees a lease that has ended, and completes the result with what its holder must know. */
     void free(Lease lease, Mode mode, CompletableFuture<Boolean> result) {
-        Optional<Lease.Loss> loss = lease.ended().join();
+        Optional<Lease.Loss> loss = Futures.join(lease.ended());
         if (loss.isPresent()) {
             failAfterFreeingRest(lease.exception(loss.get()), result);
             return;
         }
         var outcome = send(mode == Mode.COMPLETE ? target.complete(token) : target.release(token));
-        Futures.always(outcome, () -> finish(lease, mode, outcome.join(), result));
+        Futures.always(outcome, () -> finish(lease, mode, Futures.join(outcome), result));
     }
 
     /** Gives up an attempt whose grant may be on the way. The future ends in time for the caller to wait for it. */
@@ -49,7 +49,7 @@ final class Release {
         var outcome = send(request);
         Futures.always(outcome, () -> {
             // The release can overtake the acquire that it undoes.
-            if (outcome.join().code().equals("not_holder")) {
+            if (Futures.join(outcome).code().equals("not_holder")) {
                 repeatLater(request);
             }
         });
@@ -90,7 +90,7 @@ final class Release {
                 .outcome();
         Futures.always(outcome, () -> {
             // A lock in a session does not expire, so its release is repeated as long as the session lives.
-            if (outcome.join() instanceof Outcome.Failure && session != null && session.isInForce()) {
+            if (Futures.join(outcome) instanceof Outcome.Failure && session != null && session.isInForce()) {
                 repeatLater(request);
             }
         });

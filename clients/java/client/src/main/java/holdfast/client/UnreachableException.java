@@ -6,7 +6,8 @@ public final class UnreachableException extends HoldfastException {
 
     private final boolean mayHaveHappened;
 
-    UnreachableException(String detail, boolean mayHaveHappened) {
+    /** Makes the exception, as for a mock in a test. */
+    public UnreachableException(String detail, boolean mayHaveHappened) {
         super("No Holdfast node served the call (" + detail + "). Check the endpoints and the cluster.");
         this.mayHaveHappened = mayHaveHappened;
     }

@@ -121,15 +121,15 @@ public final class Watch implements AutoCloseable {
                     started.exchange().outcome(),
                     closed);
             if (opened.isDone()) {
-                since = since.isPresent() ? since : opened.join();
+                since = since.isPresent() ? since : Futures.join(opened);
                 return started;
             }
             disconnect();
-            Outcome outcome = started.exchange().outcome().join();
+            Outcome outcome = Futures.join(started.exchange().outcome());
             if (!(outcome instanceof Failure failure)) {
                 throw Errors.of(outcome);
             }
-            retries.failed(started.node(), failure);
+            retries.failed(started.node(), started.exchange(), failure);
             await(scheduler.now() + failure.retryAfterMs() + retries.nextPauseMs(), closed);
         }
         throw Errors.of(retries.summary());

@@ -24,6 +24,7 @@ import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** What a client does, against both a real node and the stand-in. */
@@ -214,8 +215,42 @@ abstract class Contract {
             locks.close(ofMinutes(1));
             assertThat(held.isHeld()).isFalse();
             assertThat(isHeld()).isTrue();
+            held.complete();
         });
         assertThatThrownBy(() -> others.lock(name, hourly)).isInstanceOf(AlreadyDoneException.class);
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "never, true",
+        "isHeld, false",
+        "check, false",
+        "whenLost, false",
+        "interrupt, false",
+        "nested, false",
+        "call, false"
+    })
+    void aJobThatReturnsDuringACloseCountsOnlyIfItCannotKnowOfIt(String question, boolean counts) throws Exception {
+        locks.runOnce(name, ofHours(1), held -> {
+            try (var nested = locks.lock(name + "/2")) {
+                held.check();
+                locks.close(ofMinutes(1));
+                switch (question) {
+                    case "isHeld" -> assertThat(inThread(held::isHeld).get()).isFalse();
+                    case "check" -> assertThatThrownBy(held::check).isInstanceOf(LockLostException.class);
+                    case "whenLost" -> held.whenLost().toCompletableFuture().get();
+                    case "interrupt" -> {
+                        held.interruptOnLoss().close();
+                        assertThat(Thread.interrupted()).isTrue();
+                    }
+                    case "nested" -> assertThat(nested.isHeld()).isFalse();
+                    case "call" -> assertThatThrownBy(() -> locks.state(name)).hasMessageContaining("closed");
+                    default -> {}
+                }
+            }
+        });
+        assertThat(isHeld()).isFalse();
+        assertThat(others.runOnce(name, ofHours(1), Hold::check)).isNotEqualTo(counts);
     }
 
     @Test

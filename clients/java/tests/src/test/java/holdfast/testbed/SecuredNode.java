@@ -8,7 +8,7 @@ public record SecuredNode(Sandbox sandbox, String address) {
     public static SecuredNode start(Sandbox sandbox) {
         var node = new SecuredNode(sandbox, Sandbox.freeAddress());
         node.holdfast("certs ca");
-        node.holdfast("certs node n1 --host " + node.address.replaceFirst(":.*", ""));
+        node.holdfast("certs node n1 --host locks.test --host " + node.address.replaceFirst(":.*", ""));
         node.holdfast("certs operator olga");
         sandbox.start(
                 Nodes.PROGRAM,

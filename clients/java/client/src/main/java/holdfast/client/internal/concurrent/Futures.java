@@ -2,12 +2,25 @@ package holdfast.client.internal.concurrent;
 
 import static java.lang.System.Logger.Level.WARNING;
 
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
-import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ForkJoinPool;
+import java.util.concurrent.ForkJoinTask;
+import java.util.concurrent.RejectedExecutionException;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 
-/** Waits for futures, and throws their errors unwrapped. */
+/**
+ * The only place that waits for futures. It throws their errors unwrapped.
+ *
+ * <p>In a ForkJoin worker, a future's own {@code get} and {@code join} run other tasks on the caller's stack, where
+ * they would see its holds and its transaction. A semaphore only parks the thread.
+ */
 public final class Futures {
+    /** How many waits may let their ForkJoin pool start a spare thread. The common pool has 256 for the whole JVM. */
+    private static final Semaphore SPARE_THREADS = new Semaphore(64);
+
     private Futures() {}
 
     /** Runs the action when the future has ended in any way. */
@@ -24,22 +37,59 @@ public final class Futures {
 
     /** Waits despite interrupts, and keeps the thread's interrupt status. */
     public static <T> T join(CompletableFuture<T> future) {
-        try {
-            return future.join();
-        } catch (CompletionException e) {
-            throw unwrap(e);
+        if (!future.isDone()) {
+            Semaphore end = endOf(future);
+            try {
+                park(end, Long.MAX_VALUE);
+            } catch (InterruptedException e) {
+                end.acquireUninterruptibly();
+                Thread.currentThread().interrupt();
+            }
         }
+        return resultOf(future);
     }
 
     /** An interrupt counts even if the future is complete, so that an interrupted caller starts nothing more. */
     public static <T> T get(CompletableFuture<T> future) throws InterruptedException {
+        park(endOf(future), Long.MAX_VALUE);
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+        return resultOf(future);
+    }
+
+    /** Returns whether the future has ended in time. */
+    public static boolean await(CompletableFuture<?> future, Duration timeout) throws InterruptedException {
+        park(endOf(future), TimeUnit.NANOSECONDS.convert(timeout));
+        return future.isDone();
+    }
+
+    /** The holder may need a thread of the waiter's pool to finish, so the pool learns of the wait if it can. */
+    private static void park(Semaphore end, long timeoutNanos) throws InterruptedException {
+        var wait = new Wait(end, timeoutNanos);
+        if (!ForkJoinTask.inForkJoinPool() || !SPARE_THREADS.tryAcquire()) {
+            wait.block();
+            return;
+        }
         try {
-            T value = future.get();
-            if (Thread.interrupted()) {
-                throw new InterruptedException();
-            }
-            return value;
-        } catch (ExecutionException e) {
+            ForkJoinPool.managedBlock(wait);
+        } catch (RejectedExecutionException poolIsFull) {
+            wait.block();
+        } finally {
+            SPARE_THREADS.release();
+        }
+    }
+
+    private static Semaphore endOf(CompletableFuture<?> future) {
+        var end = new Semaphore(0);
+        always(future, end::release);
+        return end;
+    }
+
+    private static <T> T resultOf(CompletableFuture<T> ended) {
+        try {
+            return ended.join();
+        } catch (CompletionException e) {
             throw unwrap(e);
         }
     }
@@ -51,5 +101,22 @@ public final class Futures {
             return cause;
         }
         return new IllegalStateException(wrapper.getCause());
+    }
+
+    private record Wait(Semaphore end, long timeoutNanos) implements ForkJoinPool.ManagedBlocker {
+        @Override
+        public boolean block() throws InterruptedException {
+            if (timeoutNanos == Long.MAX_VALUE) {
+                end.acquire();
+            } else {
+                end.tryAcquire(timeoutNanos, TimeUnit.NANOSECONDS);
+            }
+            return true;
+        }
+
+        @Override
+        public boolean isReleasable() {
+            return end.availablePermits() > 0;
+        }
     }
 }

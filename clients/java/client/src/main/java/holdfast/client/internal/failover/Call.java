@@ -85,7 +85,7 @@ public final class Call {
             return;
         }
         var failure = new CompletableFuture<Failure>();
-        Futures.always(failure, () -> retry(node, failure.join()));
+        Futures.always(failure, () -> retry(node, exchange, Futures.join(failure)));
         long now = scheduler.now();
         long patienceMs = Math.min(retries.tryTimeoutMs(), partOfTimeLeft(3));
         Scheduler.Alarm moveOn = scheduler.at(now + patienceMs, () -> failure.complete(Failure.SILENCE));
@@ -95,7 +95,7 @@ public final class Call {
 
         moveOn.cancel();
         hangUp.cancel();
-        Outcome result = exchange.outcome().join();
+        Outcome result = Futures.join(exchange.outcome());
         if (result instanceof Failure failed) {
             open.remove(exchange);
             failure.complete(failed);
@@ -104,11 +104,11 @@ public final class Call {
         }
     }
 
-    private void retry(Node node, Failure failure) {
+    private void retry(Node node, Exchange exchange, Failure failure) {
         if (outcome.isDone()) {
             return;
         }
-        retries.failed(node, failure);
+        retries.failed(node, exchange, failure);
         if (retries.isHopeless()) {
             outcome.complete(retries.summary());
             return;

@@ -1,10 +1,9 @@
 package holdfast.client.internal.failover;
 
-import static java.util.Objects.requireNonNull;
-
 import holdfast.client.internal.failover.Outcome.Cause;
 import holdfast.client.internal.failover.Outcome.Failure;
 import holdfast.client.internal.http.Json;
+import holdfast.client.internal.http.Lane;
 import holdfast.client.internal.http.Transport;
 import java.net.ConnectException;
 import java.net.http.HttpConnectTimeoutException;
@@ -12,9 +11,7 @@ import java.nio.channels.UnresolvedAddressException;
 import java.security.cert.CertificateException;
 import java.util.Objects;
 import java.util.concurrent.Callable;
-import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.FutureTask;
 import java.util.function.Predicate;
 import java.util.regex.Matcher;
@@ -27,11 +24,30 @@ public final class Exchange implements Runnable {
 
     private final CompletableFuture<Outcome> outcome = new CompletableFuture<>();
     private final FutureTask<Transport.Response> task;
+    private final Lane lane;
+    private final long beganNanos = System.nanoTime();
     private final Predicate<Json> usable;
     private final long sent;
 
-    Exchange(Callable<Transport.Response> send, Predicate<Json> usable, long sent) {
-        this.task = new FutureTask<>(send);
+    Exchange(Lane lane, Callable<Transport.Response> send, Predicate<Json> usable, long sent) {
+        this.task = new FutureTask<>(send) {
+            @Override
+            protected void set(Transport.Response response) {
+                super.set(response);
+                if (!isCancelled()) {
+                    outcome.complete(classify(response));
+                }
+            }
+
+            @Override
+            protected void setException(Throwable error) {
+                super.setException(error);
+                if (!isCancelled()) {
+                    outcome.complete(explain(error));
+                }
+            }
+        };
+        this.lane = lane;
         this.usable = usable;
         this.sent = sent;
     }
@@ -49,13 +65,14 @@ public final class Exchange implements Runnable {
     @Override
     public void run() {
         task.run();
-        try {
-            outcome.complete(classify(task.get()));
-        } catch (ExecutionException e) {
-            outcome.complete(explain(requireNonNull(e.getCause())));
-        } catch (CancellationException | InterruptedException e) {
-            outcome.complete(Failure.SILENCE);
-        }
+    }
+
+    Lane lane() {
+        return lane;
+    }
+
+    long beganNanos() {
+        return beganNanos;
     }
 
     private Outcome classify(Transport.Response response) {

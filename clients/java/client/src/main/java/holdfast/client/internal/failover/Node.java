@@ -38,19 +38,30 @@ public final class Node {
     }
 
     public Exchange exchange(Request request, Predicate<Json> usable) {
-        return new Exchange(() -> transport.send(endpoint, request), usable, scheduler.now());
+        return new Exchange(request.lane(), () -> transport.send(endpoint, request), usable, scheduler.now());
     }
 
     /** The end of a stream counts as a failure of the node. */
     public Exchange stream(Request request, Transport.EventSink sink) {
-        return new Exchange(() -> transport.stream(endpoint, request, sink), body -> false, scheduler.now());
+        return new Exchange(
+                request.lane(), () -> transport.stream(endpoint, request, sink), body -> false, scheduler.now());
+    }
+
+    /**
+     * Lets the next try take another way. If a load balancer has forgotten one idle connection, it has forgotten all.
+     */
+    void avoidWayOf(Exchange exchange, Outcome.Failure failure) {
+        transport.avoidAddress(endpoint, exchange.beganNanos());
+        if (failure.mayHaveHappened()) {
+            transport.avoidConnections(exchange.lane(), exchange.beganNanos());
+        }
     }
 
     /** Finds out whether the node serves. All its waiters share the result. */
     public synchronized CompletableFuture<Boolean> probe() {
         if (probe.isDone() && scheduler.now() >= nextProbe) {
             nextProbe = scheduler.now() + PROBE_REUSE_MS;
-            var exchange = new Exchange(this::askReadiness, body -> true, scheduler.now());
+            var exchange = new Exchange(Lane.GENERAL, this::askReadiness, body -> true, scheduler.now());
             Futures.always(
                     exchange.outcome(), scheduler.at(scheduler.now() + PROBE_TIMEOUT_MS, exchange::hangUp)::cancel);
             probe = exchange.outcome().thenApply(Outcome.Answer.class::isInstance);

@@ -28,13 +28,14 @@ public final class Retries {
     }
 
     /** Records the failure, and moves the client to the next node. */
-    public synchronized void failed(Node node, Failure failure) {
+    public synchronized void failed(Node node, Exchange exchange, Failure failure) {
         failures.put(node, failure);
         mayHaveHappened |= failure.mayHaveHappened();
         if (failure.cause() == Cause.TIMEOUT) {
             tryTimeoutMs = Math.min(2 * tryTimeoutMs, TRY_MAX_MS);
         }
         if (failure.retryAfterMs() == 0) {
+            node.avoidWayOf(exchange, failure);
             cluster.moveOnFrom(node);
         }
     }

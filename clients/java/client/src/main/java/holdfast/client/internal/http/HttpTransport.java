@@ -3,7 +3,6 @@ package holdfast.client.internal.http;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.IOException;
-import java.lang.reflect.Method;
 import java.net.ConnectException;
 import java.net.URI;
 import java.net.http.HttpClient;
@@ -12,8 +11,11 @@ import java.net.http.HttpResponse;
 import java.net.http.HttpResponse.BodyHandler;
 import java.net.http.HttpResponse.BodyHandlers;
 import java.net.http.HttpResponse.BodySubscribers;
-import java.time.Duration;
+import java.util.ArrayDeque;
 import java.util.Base64;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Flow;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -29,8 +31,8 @@ import org.jspecify.annotations.Nullable;
 public final class HttpTransport implements Transport {
     private final @Nullable Supplier<SSLContext> tls;
     private final @Nullable Supplier<String> apiKey;
-    private final Consumer<HttpClient.Builder> customizer;
-    private @Nullable Pools pools;
+    private final Pools pools;
+    private final Map<Endpoint, Routes> routes = new ConcurrentHashMap<>();
 
     public HttpTransport(
             @Nullable Supplier<SSLContext> tls,
@@ -38,8 +40,7 @@ public final class HttpTransport implements Transport {
             Consumer<HttpClient.Builder> customizer) {
         this.tls = tls;
         this.apiKey = apiKey;
-        this.customizer = customizer;
-        this.pools = open(tls == null ? null : tls.get());
+        this.pools = new Pools(tls == null ? null : tls.get(), customizer);
     }
 
     @Override
@@ -61,15 +62,48 @@ public final class HttpTransport implements Transport {
     }
 
     @Override
-    public synchronized void close() {
-        if (pools != null) {
-            pools.shutDown();
-            pools = null;
-        }
+    public void avoidAddress(Endpoint endpoint, long beganNanos) {
+        routesTo(endpoint).moveOn(beganNanos);
+    }
+
+    @Override
+    public void avoidConnections(Lane lane, long beganNanos) {
+        pools.retire(lane, beganNanos);
+    }
+
+    @Override
+    public void close() {
+        pools.close();
     }
 
     private Response exchange(Endpoint endpoint, Request request, BodyHandler<String> handler)
             throws IOException, InterruptedException {
+        HttpRequest message = message(endpoint, request);
+        // A proxy resolves the name itself.
+        var untried = new ArrayDeque<>(
+                pools.hasProxy() ? List.of(Route.BY_NAME) : routesTo(endpoint).resolve());
+        while (true) {
+            Route route = untried.remove();
+            Pool pool = pools.retain(request.lane(), route, tls == null ? null : tls.get());
+            try {
+                HttpResponse<String> response = pool.send(route.direct(message), handler);
+                return new Response(response.statusCode(), Json.parse(response.body()));
+            } catch (ConnectException e) {
+                if (untried.isEmpty()) {
+                    throw e;
+                }
+                routesTo(endpoint).prefer(untried.element());
+            } finally {
+                pool.release();
+            }
+        }
+    }
+
+    private Routes routesTo(Endpoint endpoint) {
+        return routes.computeIfAbsent(endpoint, Routes::new);
+    }
+
+    private HttpRequest message(Endpoint endpoint, Request request) {
         var message = HttpRequest.newBuilder(URI.create(endpoint.url() + request.path()));
         if (!request.body().isEmpty()) {
             message.header("Content-Type", "application/json");
@@ -81,51 +115,7 @@ public final class HttpTransport implements Transport {
         } else if (userInfo != null) {
             message.header("Authorization", "Basic " + Base64.getEncoder().encodeToString(userInfo.getBytes(UTF_8)));
         }
-        Pools current = poolsFor(tls == null ? null : tls.get());
-        HttpClient client = request.lane() == Lane.GENERAL ? current.general() : current.holders();
-        HttpResponse<String> response = client.send(message.build(), handler);
-        return new Response(response.statusCode(), Json.parse(response.body()));
-    }
-
-    /** New certificates need new connections. */
-    private synchronized Pools poolsFor(@Nullable SSLContext context) throws IOException {
-        Pools old = pools;
-        if (old == null) {
-            throw new ConnectException("the client is closed");
-        }
-        if (old.context() == context) {
-            return old;
-        }
-        pools = open(context);
-        old.shutDown();
-        return pools;
-    }
-
-    private Pools open(@Nullable SSLContext context) {
-        var builder = HttpClient.newBuilder()
-                .version(HttpClient.Version.HTTP_1_1)
-                .proxy(HttpClient.Builder.NO_PROXY)
-                .connectTimeout(Duration.ofSeconds(6))
-                // No body handler blocks, so the selector thread runs them and saves a thread switch.
-                .executor(Runnable::run);
-        if (context != null) {
-            builder.sslContext(context);
-        }
-        customizer.accept(builder);
-        return new Pools(context, builder.build(), builder.build());
-    }
-
-    /** Holders have a connection pool of their own, from which no waiter takes a connection. */
-    private record Pools(@Nullable SSLContext context, HttpClient holders, HttpClient general) {
-        void shutDown() {
-            try {
-                Method shutdown = HttpClient.class.getMethod("shutdown");
-                shutdown.invoke(holders);
-                shutdown.invoke(general);
-            } catch (ReflectiveOperationException ignored) {
-                // Before Java 21, the garbage collector closes an HTTP client.
-            }
-        }
+        return message.build();
     }
 
     /** The end of the stream needs no handling here, because it also ends the request. */

@@ -10,6 +10,12 @@ public interface Transport {
     /** Passes a stream of server-sent events to the sink. Any other answer is only returned. */
     Response stream(Endpoint endpoint, Request request, EventSink sink) throws IOException, InterruptedException;
 
+    /** Prefers another address of the endpoint, because a try that began at this {@link System#nanoTime} has failed. */
+    default void avoidAddress(Endpoint endpoint, long beganNanos) {}
+
+    /** Stops reusing the connections from which a try at this {@link System#nanoTime} drew. Open requests go on. */
+    default void avoidConnections(Lane lane, long beganNanos) {}
+
     default void close() {}
 
     /** A status with its body. */

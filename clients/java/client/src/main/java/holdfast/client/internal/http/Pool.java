@@ -1,0 +1,74 @@
+package holdfast.client.internal.http;
+
+import java.io.IOException;
+import java.net.http.HttpClient;
+import java.net.http.HttpRequest;
+import java.net.http.HttpResponse;
+import java.net.http.HttpResponse.BodyHandler;
+import java.time.Duration;
+import java.util.Optional;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
+import org.jspecify.annotations.Nullable;
+
+/** One HTTP client. The JDK cannot drop a client's idle connections, so the whole client is replaced. */
+final class Pool {
+    private final long openedNanos = System.nanoTime();
+    private final HttpClient client;
+
+    /** The open requests, and the transport until it retires the pool. */
+    private final AtomicInteger users = new AtomicInteger(1);
+
+    private volatile boolean hasAnswered;
+    private volatile @Nullable Thread selector;
+
+    Pool(Consumer<HttpClient.Builder> settings) {
+        var builder = HttpClient.newBuilder()
+                .version(HttpClient.Version.HTTP_1_1)
+                .proxy(HttpClient.Builder.NO_PROXY)
+                .connectTimeout(Duration.ofSeconds(6))
+                .executor(this::runInPlace);
+        settings.accept(builder);
+        client = builder.build();
+    }
+
+    HttpClient client() {
+        return client;
+    }
+
+    HttpResponse<String> send(HttpRequest request, BodyHandler<String> handler)
+            throws IOException, InterruptedException {
+        HttpResponse<String> response = client.send(request, handler);
+        hasAnswered = true;
+        return response;
+    }
+
+    boolean mayHaveConnectionsFrom(long nanoTime) {
+        return hasAnswered && nanoTime - openedNanos >= 0;
+    }
+
+    void retain() {
+        users.incrementAndGet();
+    }
+
+    /** The last user closes the connections. */
+    void release() {
+        if (users.decrementAndGet() > 0) {
+            return;
+        }
+        try {
+            HttpClient.class.getMethod("shutdown").invoke(client);
+        } catch (ReflectiveOperationException e) {
+            // Before Java 21, a client ends with its selector thread, or else at some garbage collection.
+            Optional.ofNullable(selector).ifPresent(Thread::interrupt);
+        }
+    }
+
+    /** No body handler blocks, so the selector thread runs them and saves a thread switch. */
+    private void runInPlace(Runnable task) {
+        if (selector == null && Thread.currentThread().getClass().getModule().equals(HttpClient.class.getModule())) {
+            selector = Thread.currentThread();
+        }
+        task.run();
+    }
+}

@@ -1,0 +1,91 @@
+package holdfast.client.internal.http;
+
+import java.net.ConnectException;
+import java.net.http.HttpClient;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Consumer;
+import javax.net.ssl.SSLContext;
+import org.jspecify.annotations.Nullable;
+
+/** The pools of a client. Holders have their own, from which no waiter takes a connection. */
+final class Pools {
+    private final Consumer<HttpClient.Builder> customizer;
+    private final Map<Key, Pool> pools = new HashMap<>();
+    private final boolean hasProxy;
+    private @Nullable SSLContext context;
+    private boolean isClosed;
+
+    private record Key(boolean isGeneral, Route route) {
+        Key(Lane lane, Route route) {
+            this(lane == Lane.GENERAL, route);
+        }
+    }
+
+    Pools(@Nullable SSLContext context, Consumer<HttpClient.Builder> customizer) {
+        this.context = context;
+        this.customizer = customizer;
+        this.hasProxy = !byName().proxy().equals(Optional.of(HttpClient.Builder.NO_PROXY));
+        get(new Key(Lane.RENEWAL, Route.BY_NAME)); // The first renewal must not wait for this.
+    }
+
+    boolean hasProxy() {
+        return hasProxy;
+    }
+
+    /** Returns a pool, which the caller must release. New certificates need new connections. */
+    synchronized Pool retain(Lane lane, Route route, @Nullable SSLContext current) throws ConnectException {
+        if (isClosed) {
+            throw new ConnectException("the client is closed");
+        }
+        if (context != current) {
+            context = current;
+            retireAll();
+        }
+        Pool pool = get(new Key(lane, route));
+        pool.retain();
+        return pool;
+    }
+
+    /** Retires the lane's pools that may have had idle connections at that time. */
+    synchronized void retire(Lane lane, long nanoTime) {
+        Map.copyOf(pools).forEach((key, pool) -> {
+            if (key.equals(new Key(lane, key.route())) && pool.mayHaveConnectionsFrom(nanoTime)) {
+                pools.remove(key);
+                pool.release();
+            }
+        });
+    }
+
+    synchronized void close() {
+        isClosed = true;
+        retireAll();
+    }
+
+    private void retireAll() {
+        pools.values().forEach(Pool::release);
+        pools.clear();
+    }
+
+    private HttpClient byName() {
+        return get(new Key(Lane.GENERAL, Route.BY_NAME)).client();
+    }
+
+    private Pool get(Key key) {
+        Pool pool = pools.get(key);
+        if (pool == null) {
+            pool = new Pool(builder -> configure(builder, key.route()));
+            pools.put(key, pool);
+        }
+        return pool;
+    }
+
+    private void configure(HttpClient.Builder builder, Route route) {
+        if (context != null) {
+            builder.sslContext(context);
+        }
+        customizer.accept(builder);
+        route.configure(builder, this::byName);
+    }
+}
