@@ -9,10 +9,6 @@
   <artifactId>holdfast-client</artifactId>
   <description>Distributed locks that renew themselves and have a fence</description>
 
-  <properties>
-    <module.name>holdfast.client</module.name>
-  </properties>
-
   <dependencies>
     <!-- Neither reaches the user's class path: Gson is shaded, and annotations need not be present. -->
     <dependency>
@@ -31,13 +27,6 @@
 
   <build>
     <plugins>
-      <plugin>
-        <artifactId>maven-jar-plugin</artifactId>
-        <configuration>
-          <!-- A second build must not shade the shaded jar. -->
-          <forceCreation>true</forceCreation>
-        </configuration>
-      </plugin>
       <plugin>
         <artifactId>maven-shade-plugin</artifactId>
         <version>3.6.2</version>
@@ -71,6 +60,10 @@
             </goals>
           </execution>
         </executions>
+      </plugin>
+      <plugin>
+        <groupId>org.moditect</groupId>
+        <artifactId>moditect-maven-plugin</artifactId>
       </plugin>
     </plugins>
   </build>

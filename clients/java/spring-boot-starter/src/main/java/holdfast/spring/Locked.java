@@ -19,8 +19,9 @@ import java.lang.annotation.Target;
  * until that ends. A lost lock prevents the commit. If the method returns a
  * {@link java.util.concurrent.CompletionStage}, the lock is kept until that completes.
  *
- * <p>A nested call for the same lock shares the hold. As with {@code @Transactional}, a call on {@code this} bypasses
- * the annotation. All text attributes take {@code ${placeholders}}.
+ * <p>A nested call for the same lock shares the hold. So does a later call in the same transaction, which first waits
+ * for the stages of earlier calls. As with {@code @Transactional}, a call on {@code this} bypasses the annotation. All
+ * text attributes take {@code ${placeholders}}.
  */
 @Documented
 @Retention(RetentionPolicy.RUNTIME)
@@ -37,6 +38,9 @@ public @interface Locked {
 
     /** How long the lock outlives a crashed instance. It does not limit the method. Default: {@code holdfast.ttl}. */
     String ttl() default "";
+
+    /** How long after its grant the cluster ends the hold, even if the method hangs. Default: no limit. */
+    String maxHold() default "";
 
     /** Whether to hold the lock together with other readers. */
     boolean shared() default false;

@@ -21,6 +21,7 @@ class ManualTest {
       import net.javacrumbs.shedlock.spring.annotation.*;
       import org.springframework.boot.SpringApplication;
       import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+      import org.springframework.integration.support.locks.LockRegistry;
       import org.springframework.jdbc.core.JdbcTemplate;
       import org.springframework.scheduling.annotation.Scheduled;
       import org.springframework.transaction.annotation.Transactional;

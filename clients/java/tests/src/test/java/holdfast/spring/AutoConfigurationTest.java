@@ -95,7 +95,11 @@ class AutoConfigurationTest {
         try (var jar = FileSystems.newFileSystem(Path.of(
                 Locked.class.getProtectionDomain().getCodeSource().getLocation().toURI()))) {
             assertThat(Files.readString(jar.getPath("META-INF/spring-configuration-metadata.json")))
-                    .contains("holdfast.ssl.bundle", "holdfast.shedlock.prefix", "URLs of all nodes");
+                    .contains(
+                            "holdfast.ssl.bundle",
+                            "holdfast.shedlock.prefix",
+                            "holdfast.shedlock.interrupt-on-loss",
+                            "URLs of all nodes");
         }
     }
 }

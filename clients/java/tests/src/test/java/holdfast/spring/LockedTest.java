@@ -1,6 +1,7 @@
 package holdfast.spring;
 
 import static holdfast.testbed.Waiting.eventually;
+import static holdfast.testbed.Waiting.inThread;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -8,6 +9,7 @@ import holdfast.client.Hold;
 import holdfast.client.Holdfast;
 import holdfast.client.LockBusyException;
 import holdfast.client.LockLostException;
+import holdfast.testbed.Balancer;
 import holdfast.testbed.Contexts;
 import holdfast.testbed.Nodes;
 import holdfast.testbed.Postgres;
@@ -17,18 +19,18 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.Future;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
 import java.util.stream.Stream;
 import org.assertj.core.api.ThrowingConsumer;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
-import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.scheduling.annotation.Async;
@@ -38,11 +40,11 @@ import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.annotation.Propagation;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
-import reactor.core.publisher.Mono;
 
 class LockedTest {
     @AutoClose
@@ -79,6 +81,22 @@ class LockedTest {
         @Locked("order/#{#id}")
         public CompletionStage<String> later(long id, CompletionStage<String> work) {
             return work;
+        }
+
+        @Locked(value = "order/#{#id}", shared = true, maxWait = "0")
+        public CompletionStage<String> read(long id, CompletionStage<String> work) {
+            return work;
+        }
+
+        @Locked("order/#{#id}")
+        @Transactional(propagation = Propagation.REQUIRES_NEW)
+        public void shipAlone(long id, Runnable work) {
+            work.run();
+        }
+
+        @Locked(value = "order/#{#id}", maxHold = "5s", interruptOnLoss = true)
+        public void overrun(long id) throws InterruptedException {
+            new CountDownLatch(1).await();
         }
 
         @Async
@@ -203,6 +221,89 @@ class LockedTest {
     }
 
     @Test
+    void aLaterCallInATransactionWaitsForTheEarlierStage() {
+        withShop(shop -> transactions.executeWithoutResult(status -> {
+            var work = new CompletableFuture<String>();
+            shop.later(id, work);
+            assertThatThrownBy(() -> shop.peek(id)).isInstanceOf(LockBusyException.class);
+            Thread caller = Thread.currentThread();
+            var unused = inThread(() -> {
+                eventually(() -> caller.getState() == Thread.State.TIMED_WAITING);
+                return work.completeExceptionally(new IOException());
+            });
+            shop.ship(id, () -> assertThat(work).isDone());
+        }));
+        eventually(() -> !isHeld());
+    }
+
+    @Test
+    void nestedCallsAndReadersDoNotWaitForAStage() {
+        withShop(shop -> transactions.executeWithoutResult(status -> {
+            var work = new CompletableFuture<String>();
+            shop.ship(id, () -> {
+                shop.read(id, work);
+                shop.peek(id);
+            });
+            shop.read(id, work);
+            assertThatThrownBy(() -> shop.peek(id)).isInstanceOf(LockBusyException.class);
+            work.complete("done");
+            shop.peek(id);
+        }));
+    }
+
+    @Test
+    void aLoopOfNewTransactionsAsksTheClusterInProportionToItsLength() throws Exception {
+        try (var balancer = new Balancer(Nodes.shared().endpoints())) {
+            runner.withPropertyValues("holdfast.endpoints=" + balancer.address(), "holdfast.ttl=1h")
+                    .run(context -> transactions.executeWithoutResult(status -> {
+                        for (int i = 0; i < 30; i++) {
+                            context.getBean(Shop.class).shipAlone(id + i, () -> {});
+                        }
+                    }));
+            // Each lock is verified for its own commit and for the caller's. A slow request is repeated.
+            assertThat(balancer.count("/renew ")).isBetween(60L, 120L);
+        }
+    }
+
+    @Test
+    void aNewTransactionInsideAMethodNeedsThatMethodsLock() {
+        withShop(shop -> assertThatThrownBy(() -> shop.ship(
+                        id,
+                        () -> shop.shipAlone(id + 1, () -> {
+                            insert();
+                            lose();
+                        })))
+                .isInstanceOf(LockLostException.class));
+        assertThat(isStored()).isFalse();
+    }
+
+    @Test
+    void theMaximumHoldEndsAMethodThatHangs() {
+        withShop(shop -> assertThatThrownBy(() -> shop.overrun(id))
+                .isInstanceOf(InterruptedException.class)
+                .hasStackTraceContaining("maximum hold"));
+        eventually(() -> !isHeld());
+    }
+
+    @Test
+    void aWaitingCallNeedsNoSpareThreadOfAForkJoinPool() {
+        var pool = new ForkJoinPool(
+                3, ForkJoinPool.defaultForkJoinWorkerThreadFactory, null, false, 3, 3, 1, null, 1, TimeUnit.SECONDS);
+        var fences = new CopyOnWriteArrayList<Long>();
+        withShop(shop -> {
+            Runnable call = () -> shop.ship(id, () -> fences.add(Hold.current().fence()));
+            var tasks = CompletableFuture.supplyAsync(
+                    () -> Stream.generate(() -> CompletableFuture.runAsync(call, pool))
+                            .limit(20)
+                            .toList(),
+                    pool);
+            tasks.get().forEach(CompletableFuture::join);
+        });
+        pool.shutdown();
+        assertThat(fences).hasSize(20).isSorted().doesNotHaveDuplicates();
+    }
+
+    @Test
     void anAsyncMethodTakesItsPermitInItsOwnThread() {
         withShop(shop -> assertThat(shop.slots(id).get()).containsExactly(0));
     }
@@ -252,64 +353,5 @@ class LockedTest {
         runner.withBean(FileStore.class)
                 .run(context ->
                         assertThat(context.getBean(Store.class).put("a")).isEqualTo("store/a"));
-    }
-
-    static class Hidden {
-        @Locked("a")
-        @SuppressWarnings("UnusedMethod")
-        private void run() {}
-    }
-
-    static class Fixed {
-        @Locked("a")
-        public final void run() {}
-    }
-
-    static class Reactive {
-        @Locked("a")
-        public Mono<String> run() {
-            return Mono.empty();
-        }
-    }
-
-    static class Lazy {
-        @Locked("a")
-        public Stream<String> run() {
-            return Stream.empty();
-        }
-    }
-
-    static class Misspelt {
-        @Locked("a/#{#idd}")
-        public void run(long id) {}
-    }
-
-    static class Unbraced {
-        @Locked("a/#id")
-        public void run(long id) {}
-    }
-
-    static class Vague {
-        @Locked(value = "a", ttl = "soon")
-        public void run() {}
-    }
-
-    @ParameterizedTest
-    @CsvSource({
-        "Hidden, is private",
-        "Fixed, is final",
-        "Reactive, returns Mono",
-        "Lazy, returns Stream",
-        "Misspelt, no parameter #idd",
-        "Unbraced, write #{#id}",
-        "Vague, ttl must be"
-    })
-    void aMethodThatCannotBeProtectedStopsTheStartEvenInALazyBean(String bean, String message) throws Exception {
-        Class<?> type = Class.forName(LockedTest.class.getName() + "$" + bean);
-        Contexts.runner()
-                .withInitializer(
-                        context -> ((GenericApplicationContext) context).registerBean(type, it -> it.setLazyInit(true)))
-                .run(context ->
-                        assertThat(context.getStartupFailure()).hasMessageContainingAll(bean + ".run", message));
     }
 }

@@ -2,10 +2,13 @@ package holdfast.spring.aop;
 
 import holdfast.client.LockLostException;
 import java.util.ArrayList;
-import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.stream.Stream;
+import java.util.HashSet;
+import java.util.LinkedHashSet;
+import java.util.Optional;
+import java.util.Set;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.config.BeanPostProcessor;
+import org.springframework.core.PriorityOrdered;
 import org.springframework.transaction.ConfigurableTransactionManager;
 import org.springframework.transaction.PlatformTransactionManager;
 import org.springframework.transaction.TransactionExecution;
@@ -14,7 +17,13 @@ import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 
 /** Prevents the commit of a transaction whose lock is lost. It listens to every transaction manager of the context. */
-final class CommitGuard implements BeanPostProcessor {
+final class CommitGuard implements BeanPostProcessor, PriorityOrdered {
+    /** Another post-processor may need a transaction manager, so this one comes first. */
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE;
+    }
+
     @Override
     public Object postProcessBeforeInitialization(Object bean, String beanName) {
         if (bean instanceof ConfigurableTransactionManager manager && bean instanceof PlatformTransactionManager) {
@@ -31,23 +40,22 @@ final class CommitGuard implements BeanPostProcessor {
                 || !TransactionSynchronizationManager.isActualTransactionActive()) {
             return;
         }
-        if (participants().noneMatch(it -> it.counted().equals(hold))) {
-            hold.enter();
-            TransactionSynchronizationManager.registerSynchronization(new Participant(hold, new AtomicBoolean()));
-        }
+        participant().orElseGet(Participant::register).add(hold);
     }
 
-    private static Stream<Participant> participants() {
+    private static Optional<Participant> participant() {
         return TransactionSynchronizationManager.getSynchronizations().stream()
                 .filter(Participant.class::isInstance)
-                .map(Participant.class::cast);
+                .map(Participant.class::cast)
+                .findFirst();
     }
 
     private static final class Listener implements TransactionExecutionListener {
+        /** A hold that only a suspended transaction keeps is checked at the commit of that one. */
         @Override
         public void afterBegin(TransactionExecution transaction, @Nullable Throwable failure) {
             if (failure == null) {
-                CountedHold.ofThread().forEach(CommitGuard::joinTransaction);
+                ThreadHolds.current().running().forEach(CommitGuard::joinTransaction);
             }
         }
 
@@ -55,23 +63,45 @@ final class CommitGuard implements BeanPostProcessor {
         @Override
         public void beforeCommit(TransactionExecution transaction) {
             if (transaction.isNewTransaction() && TransactionSynchronizationManager.isSynchronizationActive()) {
-                participants().forEach(it -> it.beforeCommit(transaction.isReadOnly()));
+                participant().ifPresent(it -> it.beforeCommit(transaction.isReadOnly()));
             }
         }
     }
 
-    private record Participant(CountedHold counted, AtomicBoolean isVerified) implements TransactionSynchronization {
+    /** The holds of one transaction. */
+    private static final class Participant implements TransactionSynchronization {
+        private final Set<CountedHold> holds = new LinkedHashSet<>();
+        private final Set<CountedHold> verified = new HashSet<>();
+
+        static Participant register() {
+            var participant = new Participant();
+            TransactionSynchronizationManager.registerSynchronization(participant);
+            return participant;
+        }
+
+        void add(CountedHold counted) {
+            if (holds.add(counted)) {
+                counted.enter();
+            }
+        }
+
         @Override
         public void beforeCommit(boolean readOnly) {
-            if (readOnly || isVerified.getAndSet(true)) {
-                counted.hold().check();
-            } else {
-                counted.hold().verify();
+            for (CountedHold counted : holds) {
+                if (!readOnly && verified.add(counted)) {
+                    counted.hold().verify();
+                } else {
+                    counted.hold().check();
+                }
             }
         }
 
         @Override
         public void afterCompletion(int status) {
+            holds.forEach(Participant::release);
+        }
+
+        private static void release(CountedHold counted) {
             counted.leaveThread();
             try {
                 counted.release();

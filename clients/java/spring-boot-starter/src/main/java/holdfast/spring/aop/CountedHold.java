@@ -1,25 +1,31 @@
 package holdfast.spring.aop;
 
 import holdfast.client.Hold;
+import holdfast.client.Holder;
 import holdfast.client.Holdfast;
+import holdfast.client.LockBusyException;
+import holdfast.client.internal.concurrent.Futures;
 import holdfast.spring.Locked;
+import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.stream.Stream;
 
 /** A hold with its users: methods, their pending results, and transactions. The last one releases it. */
 final class CountedHold {
-    /** The holds of each thread's running methods and open transactions, once for each of them. */
-    private static final ThreadLocal<List<CountedHold>> OF_THREAD = ThreadLocal.withInitial(CopyOnWriteArrayList::new);
 
     private final Holdfast client;
     private final Hold hold;
     private final Locked annotation;
     private final AtomicInteger users = new AtomicInteger();
-    private final List<CountedHold> ofThread = OF_THREAD.get();
+    private final ThreadHolds ofThread = ThreadHolds.current();
+
+    /** These complete when the stages of all earlier shared calls have ended, and those of all other calls. */
+    private CompletableFuture<?> readers = CompletableFuture.allOf();
+
+    private CompletableFuture<?> writers = CompletableFuture.allOf();
 
     CountedHold(Holdfast client, Hold hold, Locked annotation) {
         this.client = client;
@@ -27,22 +33,50 @@ final class CountedHold {
         this.annotation = annotation;
     }
 
-    static Stream<CountedHold> ofThread() {
-        return OF_THREAD.get().stream().distinct();
-    }
-
     Hold hold() {
         return hold;
     }
 
-    boolean belongsTo(Holdfast other) {
-        return client == other;
+    Holdfast client() {
+        return client;
     }
 
     /** Whether this hold gives all that a nested call asks for. */
     boolean covers(Locked wanted) {
         boolean isExclusive = !annotation.shared() && annotation.limit() == 0;
         return isExclusive || (annotation.shared() == wanted.shared() && annotation.limit() == wanted.limit());
+    }
+
+    /** Makes later calls wait for the work. The returned stage ends like the work, once they may begin. */
+    CompletionStage<?> track(CompletionStage<?> work, Locked call) {
+        var ended = new CompletableFuture<Boolean>();
+        if (call.shared()) {
+            readers = CompletableFuture.allOf(readers, ended);
+        } else {
+            writers = CompletableFuture.allOf(writers, ended);
+        }
+        var tracked = new CompletableFuture<Object>();
+        work.whenComplete((value, error) -> {
+            ended.complete(true);
+            if (error == null) {
+                tracked.complete(value);
+            } else {
+                tracked.completeExceptionally(error);
+            }
+        });
+        return tracked;
+    }
+
+    /** Waits until the earlier work that excludes this call has ended, or the lock is lost. */
+    void awaitEarlierCalls(Locked call, Duration maxWait) throws InterruptedException {
+        CompletableFuture<?> earlier = call.shared() ? writers : CompletableFuture.allOf(readers, writers);
+        if (earlier.isDone() || !hold.isHeld()) {
+            return;
+        }
+        if (!Futures.await(CompletableFuture.anyOf(earlier, hold.whenLost().toCompletableFuture()), maxWait)) {
+            var holder = new Holder(hold.owner(), hold.fence(), hold.timeLeft(), List.of(), Map.of());
+            throw new LockBusyException(hold.name(), holder, 0, maxWait);
+        }
     }
 
     /** Adds a user on the thread. */

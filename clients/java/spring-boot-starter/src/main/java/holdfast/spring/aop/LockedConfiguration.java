@@ -17,7 +17,6 @@ import org.springframework.context.annotation.ImportBeanDefinitionRegistrar;
 import org.springframework.context.annotation.Role;
 import org.springframework.core.env.Environment;
 import org.springframework.core.type.AnnotationMetadata;
-import org.springframework.util.function.SingletonSupplier;
 
 /** Makes {@code @Locked} work. The auto-configuration imports it, and so can a test slice. */
 @Configuration(proxyBeanMethods = false)
@@ -29,8 +28,27 @@ public class LockedConfiguration {
 
     @Bean
     @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
-    static LockedMethods holdfastLockedMethods(ConfigurableListableBeanFactory beans, Environment environment) {
-        return new LockedMethods(beans, environment);
+    static LockedTypes holdfastLockedTypes() {
+        return new LockedTypes();
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static LockedMethods holdfastLockedMethods(
+            ConfigurableListableBeanFactory beans, Environment environment, LockedTypes types) {
+        return new LockedMethods(beans, environment, types);
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static LockedProxies holdfastLockedProxies(ConfigurableListableBeanFactory beans, LockedTypes types) {
+        return new LockedProxies(beans, types);
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    static ClientCloser holdfastClientCloser() {
+        return new ClientCloser();
     }
 
     @Bean
@@ -41,10 +59,14 @@ public class LockedConfiguration {
 
     @Bean
     @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
-    Advisor holdfastLockedAdvisor(LockedMethods methods, ObjectProvider<Holdfast> client) {
-        var advisor = new DefaultPointcutAdvisor(
-                new AnnotationMatchingPointcut(null, Locked.class, true),
-                new LockedInterceptor(methods, SingletonSupplier.of(client::getObject)::obtain));
+    LockedInterceptor holdfastLockedInterceptor(LockedMethods methods, ObjectProvider<Holdfast> clients) {
+        return new LockedInterceptor(methods, clients);
+    }
+
+    @Bean
+    @Role(BeanDefinition.ROLE_INFRASTRUCTURE)
+    Advisor holdfastLockedAdvisor(LockedInterceptor interceptor) {
+        var advisor = new DefaultPointcutAdvisor(new AnnotationMatchingPointcut(null, Locked.class, true), interceptor);
         advisor.setOrder(ORDER);
         return advisor;
     }

@@ -10,27 +10,35 @@ import holdfast.spring.Locked;
 import holdfast.spring.aop.LockedMethods.LockedMethod;
 import java.lang.reflect.Method;
 import java.util.Arrays;
-import java.util.List;
+import java.util.Objects;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
-import java.util.function.Supplier;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
 import org.jspecify.annotations.Nullable;
 import org.springframework.aop.framework.AopProxyUtils;
 import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.util.Assert;
 
 /** Takes the lock around a call. */
-final class LockedInterceptor implements MethodInterceptor {
+final class LockedInterceptor implements MethodInterceptor, SmartInitializingSingleton {
     private final LockedMethods methods;
-    private final Supplier<Holdfast> client;
+    private final ObjectProvider<Holdfast> clients;
+    private volatile @Nullable Holdfast client;
 
-    LockedInterceptor(LockedMethods methods, Supplier<Holdfast> client) {
+    LockedInterceptor(LockedMethods methods, ObjectProvider<Holdfast> clients) {
         this.methods = methods;
-        this.client = client;
+        this.clients = clients;
+    }
+
+    /** The first call may come during the shutdown, when the context gives out no more beans. */
+    @Override
+    public void afterSingletonsInstantiated() {
+        client = clients.getIfUnique();
     }
 
     @Override
@@ -47,13 +55,14 @@ final class LockedInterceptor implements MethodInterceptor {
         Object result;
         try {
             result = proceed(call, counted, method.annotation());
+            Unprotectable.refuseResult(call.getMethod(), result);
         } catch (Throwable error) {
             releaseAfter(error, counted);
             throw error;
         }
         if (result instanceof CompletionStage<?> stage
                 && call.getMethod().getReturnType().isAssignableFrom(CompletableFuture.class)) {
-            return releaseWhenComplete(stage, counted);
+            return releaseWhenComplete(counted.track(stage, method.annotation()), counted);
         }
         counted.release();
         return result;
@@ -65,35 +74,36 @@ final class LockedInterceptor implements MethodInterceptor {
     }
 
     private CountedHold acquire(String name, LockedMethod method) throws InterruptedException {
-        Holdfast locks = client.get();
-        List<CountedHold> outer =
-                CountedHold.ofThread().filter(it -> it.belongsTo(locks)).toList();
-        for (CountedHold counted : outer) {
-            if (counted.hold().name().equals(name)) {
-                Assert.state(
-                        counted.covers(method.annotation()),
-                        () -> "This call or its transaction shares the lock \"" + name
-                                + "\" with others, and cannot upgrade it; take the exclusive lock first");
-                counted.hold().check();
-                return counted;
+        Holdfast locks = Objects.requireNonNullElseGet(client, clients::getObject);
+        ThreadHolds thread = ThreadHolds.current();
+        CountedHold counted = thread.find(locks, name);
+        if (counted != null) {
+            Assert.state(
+                    counted.covers(method.annotation()),
+                    () -> "This call or its transaction shares the lock \"" + name
+                            + "\" with others, and cannot upgrade it; take the exclusive lock first");
+            if (!thread.running().contains(counted)) {
+                counted.awaitEarlierCalls(method.annotation(), method.maxWait());
             }
+            counted.hold().check();
+            return counted;
         }
         // The locks of a transaction have one owner, so that the cluster finds deadlocks between transactions.
-        LockOptions options = outer.isEmpty()
-                ? method.options()
-                : method.options().owner(outer.get(0).hold().owner());
+        LockOptions options = thread.owner(locks).map(method.options()::owner).orElse(method.options());
         return new CountedHold(locks, locks.lock(name, options), method.annotation());
     }
 
     private static @Nullable Object proceed(MethodInvocation call, CountedHold counted, Locked annotation)
             throws Throwable {
         counted.enter();
+        ThreadHolds.current().running().push(counted);
         try (var current = counted.hold().makeCurrent();
                 Hold.Scope interrupts =
                         annotation.interruptOnLoss() ? counted.hold().interruptOnLoss() : () -> {}) {
             CommitGuard.joinTransaction(counted);
             return call.proceed();
         } finally {
+            ThreadHolds.current().running().pop();
             counted.leaveThread();
         }
     }

@@ -5,7 +5,6 @@ import static java.util.Objects.requireNonNull;
 import holdfast.client.LockOptions;
 import holdfast.spring.Locked;
 import java.lang.reflect.Method;
-import java.lang.reflect.Proxy;
 import java.time.Duration;
 import java.util.Map;
 import java.util.Set;
@@ -14,17 +13,15 @@ import org.springframework.aop.support.AopUtils;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.BeanPostProcessor;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.beans.factory.support.AbstractBeanDefinition;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.convert.DurationStyle;
-import org.springframework.core.annotation.AnnotatedElementUtils;
-import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.core.annotation.MergedAnnotation;
 import org.springframework.core.annotation.MergedAnnotations;
 import org.springframework.core.env.Environment;
 import org.springframework.expression.ExpressionException;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
-import org.springframework.util.ReflectionUtils;
 
 /** Reads the annotations, and stops the start if one cannot protect its method. */
 final class LockedMethods implements BeanPostProcessor, SmartInitializingSingleton {
@@ -32,19 +29,21 @@ final class LockedMethods implements BeanPostProcessor, SmartInitializingSinglet
 
     private final ConfigurableListableBeanFactory beans;
     private final Environment environment;
+    private final LockedTypes types;
     private final Set<Class<?>> checkedTypes = ConcurrentHashMap.newKeySet();
     private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
 
-    record LockedMethod(Locked annotation, NameTemplate name, LockOptions options) {}
+    record LockedMethod(Locked annotation, NameTemplate name, LockOptions options, Duration maxWait) {}
 
-    LockedMethods(ConfigurableListableBeanFactory beans, Environment environment) {
+    LockedMethods(ConfigurableListableBeanFactory beans, Environment environment, LockedTypes types) {
+        this.types = types;
         this.beans = beans;
         this.environment = environment;
     }
 
     @Override
     public Object postProcessBeforeInitialization(Object bean, String beanName) {
-        check(AopUtils.getTargetClass(bean));
+        check(beanName, AopUtils.getTargetClass(bean));
         return bean;
     }
 
@@ -54,7 +53,7 @@ final class LockedMethods implements BeanPostProcessor, SmartInitializingSinglet
         for (String name : beans.getBeanNamesForType(Object.class, true, false)) {
             Class<?> type = beans.getType(name, false);
             if (type != null) {
-                check(type);
+                check(name, type);
             }
         }
     }
@@ -63,34 +62,29 @@ final class LockedMethods implements BeanPostProcessor, SmartInitializingSinglet
         return methods.computeIfAbsent(method, this::read);
     }
 
-    private void check(Class<?> beanType) {
+    private void check(String beanName, Class<?> beanType) {
         Class<?> type = ClassUtils.getUserClass(beanType);
-        if (checkedTypes.contains(type)
-                || Proxy.isProxyClass(type)
-                || !AnnotationUtils.isCandidateClass(type, Locked.class)) {
-            return;
-        }
-        for (Method method : declaredMethods(type)) {
-            if (AnnotatedElementUtils.hasAnnotation(method, Locked.class)) {
-                try {
-                    Unprotectable.refuse(type, method);
-                    methods.put(method, read(method));
-                } catch (IllegalArgumentException | ExpressionException e) {
-                    throw new IllegalStateException(
-                            "@Locked cannot protect " + ClassUtils.getQualifiedMethodName(method) + ": "
-                                    + e.getMessage(),
-                            e);
-                }
+        for (Method method : types.methodsOf(type)) {
+            if (beans.containsBeanDefinition(beanName)
+                    && beans.getMergedBeanDefinition(beanName) instanceof AbstractBeanDefinition definition
+                    && Callbacks.isNamedBy(definition, type, method)) {
+                throw Unprotectable.error(method, Unprotectable.CALLBACK);
+            }
+            if (!checkedTypes.contains(type)) {
+                checkMethod(type, method);
             }
         }
         checkedTypes.add(type);
     }
 
-    private static Method[] declaredMethods(Class<?> type) {
+    private void checkMethod(Class<?> type, Method method) {
         try {
-            return ReflectionUtils.getUniqueDeclaredMethods(type, ReflectionUtils.USER_DECLARED_METHODS);
-        } catch (IllegalStateException e) {
-            return new Method[0]; // The class refers to an optional library that is absent.
+            Unprotectable.refuse(type, method);
+            methods.put(method, read(method));
+        } catch (IllegalArgumentException | ExpressionException e) {
+            IllegalStateException refusal = Unprotectable.error(method, e.getMessage());
+            refusal.initCause(e);
+            throw refusal;
         }
     }
 
@@ -100,11 +94,18 @@ final class LockedMethods implements BeanPostProcessor, SmartInitializingSinglet
         Locked locked = found.synthesize();
         // An annotation on an interface uses the interface's parameter names.
         Method declaration = found.getSource() instanceof Method source ? source : method;
-        var name = new NameTemplate(environment.resolveRequiredPlaceholders(locked.value()), declaration, beans);
+        String template = environment.resolveRequiredPlaceholders(locked.value());
+        Assert.isTrue(
+                template.equals(environment.resolveRequiredPlaceholders(locked.value())),
+                "its name has a random placeholder, so each instance would get its own lock; use a fixed one");
+        var name = new NameTemplate(template, declaration, beans);
         Duration maxWait = locked.maxWait().isEmpty() ? defaultMaxWait() : duration("maxWait", locked.maxWait());
         LockOptions options = LockOptions.defaults().pattern(locked.value()).maxWait(maxWait);
         if (!locked.ttl().isEmpty()) {
             options = options.withTtl(duration("ttl", locked.ttl()));
+        }
+        if (!locked.maxHold().isEmpty()) {
+            options = options.maxHold(duration("maxHold", locked.maxHold()));
         }
         if (locked.shared()) {
             options = options.shared();
@@ -112,7 +113,7 @@ final class LockedMethods implements BeanPostProcessor, SmartInitializingSinglet
         if (locked.limit() != 0) {
             options = options.permits(1, locked.limit());
         }
-        return new LockedMethod(locked, name, options);
+        return new LockedMethod(locked, name, options, maxWait);
     }
 
     /** A post-processor exists before the bean with the properties. */

@@ -1,8 +1,10 @@
 package holdfast.spring.aop;
 
 import java.lang.reflect.Method;
-import java.util.HashSet;
+import java.util.HashMap;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
@@ -40,10 +42,12 @@ final class NameTemplate {
         this.parts = whole instanceof CompositeStringExpression composite
                 ? List.of(composite.getExpressions())
                 : List.of(whole);
-        Set<String> variables = variablesOf(method);
+        Map<String, Class<?>> types = variablesOf(method);
+        Set<String> variables = types.keySet();
         for (Expression part : parts) {
             if (part instanceof SpelExpression expression) {
                 checkVariables(expression.getAST(), variables);
+                checkType(expression, types);
             } else {
                 checkLiteral(part.getExpressionString(), variables);
             }
@@ -53,18 +57,29 @@ final class NameTemplate {
     String evaluate(Object target, @Nullable Object[] arguments) {
         var context = new MethodBasedEvaluationContext(target, method, arguments, PARAMETER_NAMES);
         context.setBeanResolver(beans);
-        return parts.stream().map(part -> text(part, part.getValue(context))).collect(Collectors.joining());
+        return parts.stream()
+                .map(part -> text(part, part.getValue(context), arguments))
+                .collect(Collectors.joining());
     }
 
-    private String text(Expression part, @Nullable Object value) {
+    private String text(Expression part, @Nullable Object value, @Nullable Object[] arguments) {
         if (value == null) {
             throw invalid(part, "is null");
         }
         String text = value.toString();
-        if (text.equals(value.getClass().getName() + "@" + Integer.toHexString(value.hashCode()))) {
-            throw invalid(part, "has no toString, so each object would get its own lock; use its id");
+        Optional<String> problem = UnstableText.problem(part.getExpressionString(), value, text, arguments);
+        if (problem.isPresent()) {
+            throw invalid(part, problem.get());
         }
         return text;
+    }
+
+    private void checkType(SpelExpression part, Map<String, Class<?>> types) {
+        if (part.getAST() instanceof VariableReference variable
+                && UnstableText.lacksToString(
+                        types.getOrDefault(variable.toStringAST().substring(1), Object.class))) {
+            throw invalid(part, UnstableText.NO_TO_STRING);
+        }
     }
 
     private IllegalArgumentException invalid(Expression part, String problem) {
@@ -72,14 +87,15 @@ final class NameTemplate {
                 part.getExpressionString() + " in @Locked(\"" + template + "\") " + problem);
     }
 
-    private static Set<String> variablesOf(Method method) {
-        var variables = new HashSet<>(Set.of("root", "this"));
+    private static Map<String, Class<?>> variablesOf(Method method) {
+        var variables = new HashMap<String, Class<?>>(Map.of("root", Object.class, "this", Object.class));
         var names = PARAMETER_NAMES.getParameterNames(method);
         for (int i = 0; i < method.getParameterCount(); i++) {
-            variables.add("p" + i);
-            variables.add("a" + i);
+            Class<?> type = method.getParameterTypes()[i];
+            variables.put("p" + i, type);
+            variables.put("a" + i, type);
             if (names != null) {
-                variables.add(names[i]);
+                variables.put(names[i], type);
             }
         }
         return variables;

@@ -9,9 +9,11 @@ import java.util.concurrent.CompletionStage;
 import java.util.concurrent.Future;
 import org.jspecify.annotations.Nullable;
 import org.springframework.core.ReactiveAdapterRegistry;
+import org.springframework.core.ResolvableType;
 import org.springframework.core.annotation.AnnotatedElementUtils;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
 
 /** The methods that a proxy cannot intercept, or whose work would go on after the release. */
 final class Unprotectable {
@@ -26,7 +28,14 @@ final class Unprotectable {
             "org.springframework.web.servlet.mvc.method.annotation.ResponseBodyEmitter",
             "org.springframework.web.servlet.mvc.method.annotation.StreamingResponseBody");
 
+    static final String CALLBACK = "Spring calls lifecycle methods without the proxy; use Holdfast.withLock in it";
+
     private Unprotectable() {}
+
+    static IllegalStateException error(Method method, @Nullable String reason) {
+        return new IllegalStateException(
+                "@Locked cannot protect " + ClassUtils.getQualifiedMethodName(method) + ": " + reason);
+    }
 
     /** Throws {@link IllegalArgumentException} with the reason and what to do. */
     static void refuse(Class<?> type, Method method) {
@@ -39,19 +48,39 @@ final class Unprotectable {
                 !Modifier.isFinal(type.getModifiers()) || type.getInterfaces().length > 0,
                 "its class is final, so it gets no proxy; remove that modifier");
         Assert.isTrue(
-                !isLifecycleCallback(method),
-                "Spring calls lifecycle methods without the proxy; use Holdfast.withLock in it");
+                isVisibleIn(type, method),
+                "it is package-private in another package than its bean; make it protected or public");
+        Assert.isTrue(!Callbacks.isDeclaredBy(type, method), CALLBACK);
         Assert.isTrue(
                 !isSuspending(method), "a suspending function returns before its work ends; use Holdfast.lock in it");
-        Assert.isTrue(
-                !defersWork(type, method),
-                () -> "it returns " + method.getReturnType().getSimpleName()
-                        + ", whose work would run after the release; return a CompletableFuture or a plain value");
+        Class<?> result = resultOf(type, method);
+        Assert.isTrue(!defersWork(type, method, result), () -> deferral(result));
     }
 
-    private static boolean isLifecycleCallback(Method method) {
-        return AnnotatedElementUtils.isAnnotated(method, "jakarta.annotation.PostConstruct")
-                || AnnotatedElementUtils.isAnnotated(method, "jakarta.annotation.PreDestroy");
+    /** Refuses a result that the method's signature did not reveal at the start. */
+    static void refuseResult(Method method, @Nullable Object result) {
+        if (method.getReturnType() != Object.class || result == null || result instanceof CompletionStage) {
+            return;
+        }
+        if (result instanceof Future<?> future ? !future.isDone() : isDeferred(result.getClass())) {
+            throw error(method, deferral(result.getClass()));
+        }
+    }
+
+    private static String deferral(Class<?> result) {
+        return "it returns " + result.getSimpleName()
+                + ", whose work would run after the release; return a CompletableFuture or a plain value";
+    }
+
+    private static Class<?> resultOf(Class<?> type, Method method) {
+        ResolvableType result = ResolvableType.forMethodReturnType(method, type);
+        boolean hasBody = result.toClass().getName().equals("org.springframework.http.ResponseEntity");
+        return (hasBody ? result.getGeneric() : result).toClass();
+    }
+
+    private static boolean isVisibleIn(Class<?> type, Method method) {
+        return (method.getModifiers() & (Modifier.PUBLIC | Modifier.PROTECTED)) != 0
+                || method.getDeclaringClass().getPackageName().equals(type.getPackageName());
     }
 
     private static boolean isSuspending(Method method) {
@@ -59,8 +88,7 @@ final class Unprotectable {
                 .anyMatch(it -> it.getName().equals("kotlin.coroutines.Continuation"));
     }
 
-    private static boolean defersWork(Class<?> type, Method method) {
-        Class<?> result = method.getReturnType();
+    private static boolean defersWork(Class<?> type, Method method, Class<?> result) {
         if (result == CompletionStage.class || result == CompletableFuture.class) {
             return false;
         }

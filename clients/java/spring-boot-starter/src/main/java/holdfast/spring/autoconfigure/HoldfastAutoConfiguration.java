@@ -101,12 +101,18 @@ public class HoldfastAutoConfiguration {
 
     @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(LockProvider.class)
+    @EnableConfigurationProperties(ShedLockProperties.class)
     static class ShedLock {
         @Bean
         @ConditionalOnMissingBean(LockProvider.class)
-        HoldfastLockProvider holdfastLockProvider(Holdfast client, HoldfastProperties properties) {
-            return new HoldfastLockProvider(
+        HoldfastLockProvider holdfastLockProvider(
+                Holdfast client, HoldfastProperties properties, ShedLockProperties jobs) {
+            var provider = new HoldfastLockProvider(
                     client, properties.ttl(), properties.shedlock().prefix());
+            if (jobs.keepUntilLockAtMostFor()) {
+                provider = provider.keepUntilLockAtMostFor();
+            }
+            return jobs.interruptOnLoss() ? provider.interruptOnLoss() : provider;
         }
     }
 

@@ -1,6 +1,7 @@
 package holdfast.spring.shedlock;
 
 import holdfast.client.Holdfast;
+import holdfast.client.internal.jobs.Renewal;
 import java.time.Duration;
 import java.util.Optional;
 import net.javacrumbs.shedlock.core.ClockProvider;
@@ -11,10 +12,13 @@ import net.javacrumbs.shedlock.core.SimpleLock;
 /**
  * ShedLock's {@code LockProvider}. A job's lock is a short lease that is renewed for up to {@code lockAtMostFor}, so a
  * killed instance frees it in seconds. The job gets its fence from {@code Hold.current()}.
+ *
+ * <p>A job does not stop at a loss. So after an outage its hold reports the loss, but is renewed as long as the cluster
+ * accepts that.
  */
 public final class HoldfastLockProvider implements ExtensibleLockProvider {
     private final Holdfast client;
-    private final Duration ttl;
+    private final JobHold.Settings settings;
     private final String prefix;
 
     /** Makes a provider with a lease of 10 s. */
@@ -29,14 +33,32 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
      * @param prefix comes before each job's name, and separates the applications of a cluster
      */
     public HoldfastLockProvider(Holdfast client, Duration ttl, String prefix) {
+        this(client, new JobHold.Settings(ttl, Renewal.PAST_DEADLINE, false), prefix);
+    }
+
+    private HoldfastLockProvider(Holdfast client, JobHold.Settings settings, String prefix) {
         this.client = client;
-        this.ttl = ttl;
+        this.settings = settings;
         this.prefix = prefix;
+    }
+
+    /**
+     * Returns a provider with ShedLock's own contract: a silent instance keeps its lock until {@code lockAtMostFor}, up
+     * to 24 h. So does a killed one.
+     */
+    public HoldfastLockProvider keepUntilLockAtMostFor() {
+        return new HoldfastLockProvider(
+                client, new JobHold.Settings(settings.ttl(), Renewal.WHOLE_LIMIT, settings.interruptsOnLoss()), prefix);
+    }
+
+    /** Returns a provider that interrupts a job's thread when its hold reports a loss. */
+    public HoldfastLockProvider interruptOnLoss() {
+        return new HoldfastLockProvider(client, new JobHold.Settings(settings.ttl(), settings.renewal(), true), prefix);
     }
 
     @Override
     public Optional<SimpleLock> lock(LockConfiguration configuration) {
-        return JobHold.tryTake(client, prefix + configuration.getName(), ttl, configuration)
+        return JobHold.tryTake(client, prefix + configuration.getName(), settings, configuration)
                 .map(Handle::new);
     }
 

@@ -1,5 +1,6 @@
 package holdfast.spring.shedlock;
 
+import static holdfast.client.internal.jobs.Renewal.TTL_MIN;
 import static java.lang.System.Logger.Level.WARNING;
 
 import holdfast.client.Hold;
@@ -7,6 +8,7 @@ import holdfast.client.Holdfast;
 import holdfast.client.HoldfastException;
 import holdfast.client.LockLostException;
 import holdfast.client.LockOptions;
+import holdfast.client.internal.jobs.Renewal;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
@@ -26,28 +28,34 @@ import org.jspecify.annotations.Nullable;
 final class JobHold {
     private static final System.Logger LOG = System.getLogger("holdfast");
     private static final Duration MIN_HOLD_MAX = Duration.ofDays(1);
-    /** A shorter lease could end before its grant arrives. */
-    private static final Duration TTL_MIN = Duration.ofSeconds(3);
+    private static final Duration TTL_MAX = Duration.ofDays(1);
 
     private final Holdfast client;
     private final Hold hold;
     private final Hold.Scope scope;
-    private final Duration ttl;
+    private final Settings settings;
     private final LockConfiguration first;
     private @Nullable LockConfiguration extension;
 
-    private JobHold(Holdfast client, Hold hold, Duration ttl, LockConfiguration first) {
+    /** What all jobs of a provider have in common. */
+    record Settings(Duration ttl, Renewal renewal, boolean interruptsOnLoss) {}
+
+    private JobHold(Holdfast client, Hold hold, Settings settings, LockConfiguration first) {
         this.client = client;
         this.hold = hold;
-        this.ttl = ttl;
+        this.settings = settings;
         this.first = first;
         hold.limitTo(first.getLockAtMostFor());
         this.scope = hold.makeCurrent();
+        if (settings.interruptsOnLoss()) {
+            hold.interruptOnLoss(); // This scope ends with the hold.
+        }
     }
 
-    static Optional<JobHold> tryTake(Holdfast client, String name, Duration ttl, LockConfiguration configuration) {
-        LockOptions options = options(leaseFor(configuration, ttl), minimumLeft(configuration));
-        return client.tryLock(name, options).map(hold -> new JobHold(client, hold, ttl, configuration));
+    static Optional<JobHold> tryTake(Holdfast client, String name, Settings settings, LockConfiguration configuration) {
+        LockOptions options = options(leaseFor(configuration, settings), minimumLeft(configuration));
+        return client.tryLock(name, settings.renewal().applyTo(options))
+                .map(hold -> new JobHold(client, hold, settings, configuration));
     }
 
     String name() {
@@ -56,7 +64,7 @@ final class JobHold {
 
     boolean extend(LockConfiguration next) {
         try {
-            hold.renew(leaseFor(next, ttl));
+            hold.renew(leaseFor(next, settings));
             hold.limitTo(next.getLockAtMostFor());
         } catch (LockLostException e) {
             return false;
@@ -86,7 +94,7 @@ final class JobHold {
         if (isLong(minimum)) {
             // The successor queues while the lock is still held, so no other instance gets in between.
             hold.expireAfter(TTL_MIN);
-            Lock successor = client.asLock(name(), options(ttl, minimum.minus(TTL_MIN)));
+            Lock successor = client.asLock(name(), options(settings.ttl(), minimum.minus(TTL_MIN)));
             successor.lock();
             try {
                 Hold.current().complete();
@@ -106,9 +114,9 @@ final class JobHold {
                 : options.strictlyOncePer(Duration.ofMillis(1)).minHold(minimum);
     }
 
-    private static Duration leaseFor(LockConfiguration configuration, Duration ttl) {
+    private static Duration leaseFor(LockConfiguration configuration, Settings settings) {
         Duration needed = Collections.max(List.of(configuration.getLockAtMostFor(), TTL_MIN));
-        return Collections.min(List.of(needed, ttl));
+        return Collections.min(List.of(needed, settings.renewal() == Renewal.WHOLE_LIMIT ? TTL_MAX : settings.ttl()));
     }
 
     private static Duration minimumLeft(LockConfiguration configuration) {

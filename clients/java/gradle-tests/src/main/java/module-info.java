@@ -1,0 +1,3 @@
+open module depot {
+    requires holdfast.spring;
+}

@@ -1,0 +1,17 @@
+package holdfast.spring.aop;
+
+import org.springframework.beans.factory.config.BeanPostProcessor;
+
+/** Stops the start of a context that has an annotated bean, but no client. Not part of the API. */
+public final class MissingClientCheck implements BeanPostProcessor {
+    private final LockedTypes types = new LockedTypes();
+
+    @Override
+    public Object postProcessBeforeInitialization(Object bean, String name) {
+        types.refuse(
+                bean,
+                "this context has no Holdfast client; add @Import(InMemoryCluster.class) to a test, "
+                        + "or @ImportAutoConfiguration(HoldfastAutoConfiguration.class) for a real cluster");
+        return bean;
+    }
+}

@@ -1,0 +1,12 @@
+package holdfast.spring.autoconfigure;
+
+import org.springframework.boot.context.properties.ConfigurationProperties;
+
+/**
+ * What happens to a ShedLock job whose instance cannot reach the cluster.
+ *
+ * @param keepUntilLockAtMostFor Whether a silent or killed instance keeps its lock until lockAtMostFor, up to 24 h.
+ * @param interruptOnLoss Whether a loss of the lock interrupts the job's thread.
+ */
+@ConfigurationProperties("holdfast.shedlock")
+record ShedLockProperties(boolean keepUntilLockAtMostFor, boolean interruptOnLoss) {}
