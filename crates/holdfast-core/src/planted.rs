@@ -46,6 +46,7 @@ bugs! {
     DoneLostInSnapshot,
     FoundedWithoutAll,
     OlderCopyLetIn,
+    RefusalForgotten,
     FencesBeginAtOne,
     OtherClusterLetIn,
     OtherClusterUnreported,

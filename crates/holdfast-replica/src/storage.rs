@@ -9,6 +9,7 @@ pub mod lineage;
 pub mod log;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub mod node_store;
+pub(crate) mod refusal;
 pub mod snapshot_files;
 pub(crate) mod space;
 pub(crate) mod stores;

@@ -48,6 +48,7 @@ pub(super) fn run(plan: &Plan) -> Report {
     operator.start_all();
     for _ in 0..ACTS {
         operator.act();
+        operator.restart_stopped();
         operator.try_locks();
         operator.note_clusters();
     }
@@ -197,10 +198,20 @@ impl Operator {
         for other in known {
             self.world.crash(*other, false);
         }
+        self.restart_stopped();
         self.world.run_ms(2_500);
         self.try_locks();
         for other in known {
             self.world.start(*other);
+        }
+    }
+
+    /// Restarts the nodes that have stopped by themselves, as systemd, Docker and Kubernetes do.
+    fn restart_stopped(&mut self) {
+        for node in 1..=self.nodes() {
+            if self.world.replica(node).is_none() && self.world.crash(node, one_in(2)) {
+                self.world.start(node);
+            }
         }
     }
 

@@ -53,6 +53,7 @@ found! {
     a_run_that_a_snapshot_forgets: DoneLostInSnapshot in Storage;
     a_cluster_that_is_founded_without_all_of_its_members: FoundedWithoutAll in Operator;
     an_older_copy_that_is_let_in: OlderCopyLetIn in Operator;
+    a_refusal_that_a_restart_forgets: RefusalForgotten in Operator;
     fences_that_begin_at_one_in_every_cluster: FencesBeginAtOne in Operator;
     a_node_of_another_cluster_that_is_let_in: OtherClusterLetIn in Recovery;
     another_cluster_that_is_not_reported: OtherClusterUnreported in Recovery;

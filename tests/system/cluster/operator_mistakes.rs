@@ -124,6 +124,43 @@ async fn an_older_copy_of_a_data_directory_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_refused_data_directory_stays_refused_until_it_is_recovered() {
+    let cluster = Cluster::start(3).await;
+    let witness = cluster.node(cluster.leader().await);
+    let others = cluster.others(witness.id());
+    let absent = cluster.node(others[0]);
+    let reverted = cluster.node(others[1]);
+    absent.kill();
+    reverted.kill();
+    let copy = cluster.folder().join("copy");
+    test_support::copy_dir(reverted.data_dir(), &copy);
+    reverted.start();
+    reverted.ready(PATIENCE).await;
+    let fence =
+        cluster.retrying_client(0).acquire(&Attempt::at("payouts").ttl_ms(LONG_MS)).await.ok().fence();
+    reverted.kill();
+    fs::remove_dir_all(reverted.data_dir()).unwrap();
+    fs::rename(&copy, reverted.data_dir()).unwrap();
+    reverted.start();
+    assert_eq!(reverted.exited(PATIENCE).await.code(), Some(1));
+
+    // Nobody is left who knows of the grant, or of the later start.
+    witness.kill();
+    absent.start();
+    reverted.start();
+    assert_eq!(reverted.exited(PATIENCE).await.code(), Some(1));
+    assert!(reverted.log().contains("has refused this data directory for good"), "{}", reverted.log());
+
+    absent.kill();
+    let folder = reverted.data_dir().to_str().unwrap();
+    let id = reverted.id().to_string();
+    json_output(&run(&["recover", "--data-dir", folder, "--node-id", &id, "--json", "--yes"]));
+    reverted.start();
+    reverted.ready(PATIENCE).await;
+    assert!(reverted.client().acquire(&Attempt::at("payouts")).await.unwrap().ok().fence() > fence);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_split_brain_degrades_both_clusters() {
     let cluster = Cluster::start(3).await;
     let old_id = cluster.cluster_id(1).await;

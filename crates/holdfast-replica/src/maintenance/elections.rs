@@ -93,7 +93,9 @@ impl<R: Runtime> Elections<R> {
         match followed {
             _ if !left.is_zero() && !is_only_voter => return left,
             Some(followed) => self.campaign(followed, ballot).await,
-            None => self.request_pre_votes().await,
+            // A candidate votes for itself. The only voter has nobody to get lost entries from.
+            None if self.bootstrap.may_vote() || is_only_voter => self.request_pre_votes().await,
+            None => {}
         }
         timeout
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use holdfast_core::planted::{Bug, if_planted, planted};
 
@@ -10,10 +11,12 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::local_node::LocalNode;
 use crate::storage::lineage::{BootOrder, KnownPeer, Lineage};
+use crate::storage::refusal;
 use crate::storage::stores::Storage;
 
 /// A crash may lose this many stored entries. The node does not vote until the leader has resent them.
 const LOST_ENTRIES_MAX: u64 = 8;
+const SAVE_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// Checks a member's boot against its earlier ones.
 pub(crate) struct BootTracker<R: Runtime> {
@@ -65,6 +68,32 @@ impl<R: Runtime> BootTracker<R> {
             }
             _ => None,
         }
+    }
+
+    /// Saves the refusal of this data directory, and only then stops the node.
+    ///
+    /// A supervisor restarts a node that stops, and the members that know of the refusal may be down by then.
+    pub(crate) async fn stop_when_refused(self: Arc<Self>) {
+        let why = self.node.refusal.wait_for(Option::is_some).await.expect("that is what was waited for");
+        if_planted!(RefusalForgotten, return self.node.fail(why));
+        while let Err(error) = refusal::save(&self.storage.disk, &why).await {
+            tracing::error!(%error, "{} cannot be saved, so do not restart this node: {why}", refusal::FILE);
+            R::sleep(SAVE_AGAIN_AFTER).await;
+        }
+        self.node.fail(why);
+    }
+
+    /// The index that the log must reach before this node votes: what its peers report now, or did at an earlier start.
+    pub(crate) fn required_index(&self, reported: u64) -> u64 {
+        let last = self.storage.log.last().map_or(0, |last| last.index);
+        self.storage.lineage.change(|lineage| {
+            let is_new_loss = reported > last.max(lineage.required_index);
+            if is_new_loss {
+                lineage.required_index = reported;
+            }
+            is_new_loss
+        });
+        reported.max(self.storage.lineage.get().required_index)
     }
 
     /// Whether another copy of that data directory was started since this one was made.

@@ -177,24 +177,25 @@ impl<R: Runtime> Bootstrap<R> {
     pub(crate) fn may_vote(&self) -> bool {
         let had_stored = self.state.had_stored.get();
         let has_all = |last: LogPoint| had_stored.is_some_and(|had_stored| last.index >= *had_stored);
-        self.storage.log.last().is_some_and(has_all) && self.stage() == Stage::Over
+        self.storage.log.last().is_some_and(has_all) && self.stage() == Stage::Over && !self.node.is_refused()
     }
 
     /// Asks the reachable peers how much of the log this node had stored.
     async fn fetch_stored_index(&self) {
         let others = self.consensus.others();
         let intro = join_all(others.iter().map(|peer| self.introduction_of(peer))).await;
-        let intro: Vec<_> = intro.into_iter().flatten().collect();
         let cluster = self.effects.progress.get().cluster;
-        let of_ours = intro.iter().filter(|intro| cluster.is_none() || intro.cluster == cluster);
-        if let Some(why) =
-            of_ours.map(|intro| &intro.last_boots).find_map(|last_boots| self.boots.newer_copy_in(last_boots))
-        {
-            self.node.fail(why);
+        let is_of_ours = |intro: &Introduction| match cluster {
+            Some(_) => intro.cluster == cluster,
+            None => intro.caller_storage == Some(self.node.storage),
+        };
+        let of_ours: Vec<_> = intro.into_iter().flatten().filter(is_of_ours).collect();
+        if let Some(why) = of_ours.iter().find_map(|intro| self.boots.newer_copy_in(&intro.last_boots)) {
+            self.node.refuse_directory(why);
             return;
         }
-        let had_stored = intro.iter().filter_map(|intro| intro.caller_stored_index).max();
-        let _ = self.state.had_stored.set(had_stored.unwrap_or(0));
+        let reported = of_ours.iter().filter_map(|intro| intro.caller_stored_index).max();
+        let _ = self.state.had_stored.set(self.boots.required_index(reported.unwrap_or(0)));
     }
 
     /// Returns whether this node may take part in elections. Otherwise it has failed.
@@ -222,7 +223,7 @@ impl<R: Runtime> Bootstrap<R> {
         }
         self.report_obstacles(&[], 0);
         self.fetch_stored_index().await;
-        if self.state.may_start_election.load(Ordering::Relaxed) {
+        if self.state.may_start_election.load(Ordering::Relaxed) && !self.node.is_refused() {
             self.elect_first_leader().await;
         }
         Ok(())

@@ -95,6 +95,16 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
     stream.certificate_accepted().await.map_err(DialError::Rejected)?;
     let body = stream.read_handshake().await.map_err(DialError::Handshake)?;
     match Reply::decode(&body).map_err(DialError::Handshake)? {
+        // The peer may have heard of newer entries over another connection while the opening was on its way.
+        Reply::Refused { code, .. }
+            if code == RefusalReason::LostEntries as u8
+                && identity.hello().last_index != opening.hello.last_index =>
+        {
+            Err(DialError::Rejected(Refusal::new(
+                RefusalReason::Stale,
+                "the log has grown during the handshake",
+            )))
+        }
         Reply::Refused { code, text, ancestry } => Err(DialError::Refused { code, text, ancestry }),
         Reply::Accepted { version, hello: theirs } => {
             let ours = opening.hello;

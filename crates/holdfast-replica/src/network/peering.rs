@@ -111,8 +111,17 @@ impl Peering {
         text: &str,
         ancestry: Option<&ClusterAncestry>,
     ) {
-        if reason == Some(RefusalReason::OtherCluster) {
-            ancestry.into_iter().for_each(|ancestry| self.directory.on_other_cluster(by, ancestry));
+        // A node without a cluster id gets these two refusals only from a cluster that has registered its storage id.
+        let (ours, _) = self.standing();
+        let is_ours = |theirs: &ClusterAncestry| ours.is_none_or(|ours| ours == theirs.cluster);
+        match (reason, ancestry) {
+            (Some(RefusalReason::OlderCopy | RefusalReason::LostEntries), Some(theirs))
+                if is_ours(theirs) =>
+            {
+                self.directory.on_directory_refused(text);
+            }
+            (Some(RefusalReason::OtherCluster), Some(theirs)) => self.directory.on_other_cluster(by, theirs),
+            _ => {}
         }
         self.directory.on_refused(reason, text);
     }
@@ -174,5 +183,38 @@ impl Peering {
         if throttle.admits(source.clone(), reason, Instant::now()) {
             tracing::warn!(peer = source, reason = reason, "peer connection: {text}");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Default)]
+    struct LastingRefusals(Mutex<Vec<String>>);
+
+    impl PeerDirectory for LastingRefusals {
+        fn check(&self, _: &Hello) -> Result<(), Refusal> {
+            Ok(())
+        }
+
+        fn on_directory_refused(&self, text: &str) {
+            self.0.lock().unwrap().push(text.to_owned());
+        }
+    }
+
+    #[test]
+    fn only_lost_state_that_its_own_cluster_reports_bars_a_data_directory() {
+        let lasting = Arc::new(LastingRefusals::default());
+        let identity = PeerIdentity::new(Hello { cluster: Some(7), ..Hello::default() });
+        let peering = Peering::new(Arc::new(identity), lasting.clone());
+        for reason in RefusalReason::ALL {
+            for cluster in [None, Some(7), Some(8)] {
+                let ancestry = cluster.map(|cluster| ClusterAncestry { cluster, ancestors: vec![7] });
+                let text = format!("{} from {cluster:?}", reason.name());
+                peering.on_refused(2, Some(reason), &text, ancestry.as_ref());
+            }
+        }
+        assert_eq!(*lasting.0.lock().unwrap(), ["older_copy from Some(7)", "lost_entries from Some(7)"]);
     }
 }

@@ -142,6 +142,11 @@ pub trait PeerDirectory: Send + Sync + 'static {
         let _ = (reason, text);
     }
 
+    /// A member of this node's cluster knows that this node's data directory has lost state. Must not block.
+    fn on_directory_refused(&self, text: &str) {
+        let _ = text;
+    }
+
     /// A peer reported a cluster version that this node does not support. Must not block.
     fn outdated(&self, text: &str) {
         let _ = text;

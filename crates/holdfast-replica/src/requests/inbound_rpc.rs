@@ -49,7 +49,7 @@ impl<R: Runtime> Incoming<R> {
     }
 }
 
-/// A reply that no caller can decode: for malformed calls, removed nodes and premature vote requests.
+/// A reply that no caller can decode: for malformed calls, removed nodes, premature vote requests and at a refused node.
 const MALFORMED: Bytes = Bytes::new();
 
 impl<R: Runtime> Service<R> {
@@ -230,6 +230,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
         let service = self.0.clone();
         async move {
             match kind {
+                _ if service.inner.node.is_refused() => MALFORMED,
                 CallKind::Append => service.append(from, body).await,
                 CallKind::Vote => service.vote(from, body).await,
                 CallKind::PreVote => service.pre_vote(from, body).await,

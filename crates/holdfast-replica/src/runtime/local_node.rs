@@ -33,6 +33,8 @@ pub(crate) struct LocalNode {
     pub(crate) is_draining: Watched<bool>,
     /// The message for the operator, once the node knows that it was removed from the cluster.
     pub(crate) removed: Watched<Option<String>>,
+    /// Why the cluster has refused this data directory for good. The node stops once it has saved that.
+    pub(crate) refusal: Watched<Option<String>>,
     /// Why the node must stop.
     pub(crate) failure: Watched<Option<String>>,
 }
@@ -41,6 +43,16 @@ impl LocalNode {
     /// Stops the node. The first reason is kept.
     pub(crate) fn fail(&self, why: impl Into<String>) {
         self.failure.change(|failure| failure.is_none() && failure.replace(why.into()).is_none());
+    }
+
+    /// Stops the node, and prevents every later start on its data directory. Only its own cluster may cause this.
+    pub(crate) fn refuse_directory(&self, why: impl Into<String>) {
+        self.refusal.change(|refusal| refusal.is_none() && refusal.replace(why.into()).is_none());
+        self.is_draining.set(true);
+    }
+
+    pub(crate) fn is_refused(&self) -> bool {
+        self.refusal.get().is_some()
     }
 
     pub(crate) async fn drained(&self) {

@@ -91,11 +91,15 @@ impl<R: Runtime> PeerDirectory for Directory<R> {
             inner.node.cluster_at_start.is_some() || inner.effects.progress.get().cluster.is_some();
         match reason {
             Some(RefusalReason::NotMember) => inner.node.note_removal(),
-            // Only a cluster that has registered this data directory sends these refusals.
-            Some(RefusalReason::OlderCopy | RefusalReason::LostEntries) => inner.node.fail(text),
             // Without a cluster of its own, the refusal may come from an unrelated one.
             Some(RefusalReason::Outdated) if has_cluster => inner.node.fail(text),
             _ => {}
+        }
+    }
+
+    fn on_directory_refused(&self, text: &str) {
+        if let Some(inner) = self.inner() {
+            inner.node.refuse_directory(text);
         }
     }
 

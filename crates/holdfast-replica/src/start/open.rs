@@ -18,6 +18,7 @@ use crate::storage::identity::{Identity, IdentityError};
 use crate::storage::lineage::Lineage;
 use crate::storage::log::{Log, LogError, LogLimits, LogPoint, TrimmedTail, WHAT_TO_DO};
 use crate::storage::node_store::{NodeStore, check_high_water_mark};
+use crate::storage::refusal;
 use crate::storage::snapshot_files::{FoundSnapshot, SnapshotDamage, SnapshotFiles};
 
 const LOG_READ_BYTES: usize = 4 << 20;
@@ -52,7 +53,8 @@ impl OpenFolder {
     /// Opens a data directory, or initializes an empty one.
     ///
     /// # Errors
-    /// [`OpenError::Damaged`] if it is corrupt or below its high-water mark, [`OpenError::Refused`] if it belongs to
+    /// [`OpenError::Damaged`] if it is corrupt, below its high-water mark or refused by its cluster,
+    /// [`OpenError::Refused`] if it belongs to
     /// another node, [`OpenError::OtherVersion`] if its version is outside `supported_versions`.
     pub async fn open<R: Runtime>(
         disk: Arc<dyn Disk>,
@@ -86,6 +88,7 @@ impl OpenFolder {
             None => Identity::create(&*disk, node_id, random_u128::<R>()).await.map_err(damaged)?,
         };
         check_supported(identity.version, supported_versions)?;
+        check_not_refused(&*disk)?;
         let (log, report) =
             Log::open_with(disk.clone(), identity.storage_id, limits).await.map_err(bad_log)?;
         if report.fresh && identity.cluster_id.is_some() {
@@ -180,6 +183,15 @@ fn scan_batches(log: &Log, mut look: impl FnMut(&Batch) -> Result<(), OpenError>
 
 pub(super) fn damaged(error: impl std::fmt::Display) -> OpenError {
     OpenError::Damaged(error.to_string())
+}
+
+fn check_not_refused(disk: &dyn Disk) -> Result<(), OpenError> {
+    let Some(why) = refusal::load(disk).map_err(damaged)? else { return Ok(()) };
+    Err(OpenError::Damaged(format!(
+        "the cluster has refused this data directory for good ({}): {why}. If the other voters are lost, `holdfast \
+         recover` still works on it",
+        refusal::FILE
+    )))
 }
 
 fn check_supported(version: ClusterVersion, supported_versions: VersionRange) -> Result<(), OpenError> {

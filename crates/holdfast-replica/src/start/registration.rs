@@ -62,11 +62,11 @@ impl<R: Runtime> Components<R> {
             match self.proposals.propose(&register, CALL_TIMEOUT).await {
                 Ok(Ok(_)) => return true,
                 Ok(Err(Rejection::ForeignStorage)) => {
-                    self.node.failure.set(Some(format!(
+                    self.node.refuse_directory(format!(
                         "node id {} belongs to another data directory. Remove that node from the cluster, then let \
                          this one join with an id that was never used",
                         self.node.id
-                    )));
+                    ));
                     return false;
                 }
                 Ok(Err(_)) | Err(_) => R::sleep(Duration::from_millis(200)).await,

@@ -127,6 +127,7 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         is_leaving: Watched::new(false),
         is_draining: Watched::new(false),
         removed: Watched::new(None),
+        refusal: Watched::new(None),
         failure: Watched::new(None),
     }
 }
@@ -335,6 +336,7 @@ fn start_tasks<R: Runtime>(
     tasks.start("read ahead", components.read_ahead.clone().run());
     tasks.start_finite("registration", components.clone().complete_start(parts.folder.identity));
     tasks.start_finite("lineage", storage.clone().save_lineage());
+    tasks.start_finite("refusal", components.boots.clone().stop_when_refused());
     tasks.start("other clusters", components.other_clusters.clone().run());
     tasks.start("boots", bootstrap.clone().sync_boots());
     tasks.start_finite("version", components.members.clone().raise_version());

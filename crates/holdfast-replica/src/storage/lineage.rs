@@ -11,6 +11,7 @@
 //! address 3 10.0.0.3:7201
 //! opened 7 1f00ab4207c29a4f
 //! peer 3 9a4f…07c2 12 07c29a4f1f00ab42
+//! required 4711
 //! crc32c 1f00ab42
 //! ```
 
@@ -54,6 +55,8 @@ pub struct Lineage {
     pub boots: Vec<BootRecord>,
     /// The last known boot of each other member.
     pub peers: BTreeMap<NodeId, KnownPeer>,
+    /// A committed entry that this log once had and then lacked, or 0. The node votes only with a log that reaches it.
+    pub required_index: u64,
 }
 
 /// How a boot relates to the last known one.
@@ -166,6 +169,9 @@ impl Lineage {
         for (node, KnownPeer { storage, record }) in &self.peers {
             let _ = writeln!(text, "peer {node} {storage:032x} {} {:016x}", record.boot, record.mark);
         }
+        if self.required_index > 0 {
+            let _ = writeln!(text, "required {}", self.required_index);
+        }
         let crc = crc32c::crc32c(text.as_bytes());
         let _ = writeln!(text, "crc32c {crc:08x}");
         text
@@ -198,6 +204,7 @@ impl Lineage {
                     let known = KnownPeer { storage, record: record(boot, mark)? };
                     lineage.peers.insert(node.parse().ok()?, known);
                 }
+                ["required", index] => lineage.required_index = index.parse().ok()?,
                 _ => {} // A line from a later version.
             }
         }

@@ -62,8 +62,8 @@ fn state_files(folder: &Path) -> io::Result<Vec<String>> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let Ok(name) = entry.file_name().into_string() else { continue };
-        let is_state =
-            is_identity(&name) || ["lineage.", "log-", "snap-"].iter().any(|kind| name.starts_with(kind));
+        let is_state = is_identity(&name)
+            || ["lineage.", "log-", "refused.", "snap-"].iter().any(|kind| name.starts_with(kind));
         if is_state && entry.file_type()?.is_file() {
             names.push(name);
         }
