@@ -61,11 +61,14 @@ impl<R: Runtime> Service<R> {
         let Some(AppendCall { has_majority, now, request, stored }) = AppendCall::<R>::decode(&body) else {
             return MALFORMED;
         };
+        let term = request.vote.leader_id().term;
+        // Up to 0.4.0, the stream of an old term can carry a later term's commit. It would commit overwritten entries.
+        if request.leader_commit.is_some_and(|commit| codec::pair_of::<R>(&commit).0 > term) {
+            return MALFORMED;
+        }
         if let Some(stored) = stored {
             self.inner.boots.leaders_logs.note(from, stored);
         }
-        let term = request.vote.leader_id().term;
-
         // Recorded before the write, so that a follower with a stuck disk keeps forwarding calls.
         let is_known = self.inner.consensus.leadership.follows_in(term);
         if is_known {
@@ -275,7 +278,7 @@ mod tests {
 
     use super::*;
     use crate::raft::founding::meta_of;
-    use crate::raft::types::{Entry, VoteOf};
+    use crate::raft::types::{Entry, LogId, VoteOf};
     use crate::requests::replica::Replica;
     use crate::storage::disk::MemoryDisk;
 
@@ -318,23 +321,37 @@ mod tests {
         }
 
         async fn append(&self, entries: std::ops::Range<u64>, committed: u64) {
+            let answer = self.try_append(entries, codec::new_log_id::<R>(2, committed)).await;
+            let answer = Result::<AppendEntriesResponse<Types<R>>, String>::decode(&answer).unwrap();
+            assert!(matches!(answer, Ok(AppendEntriesResponse::Success)), "{answer:?}");
+        }
+
+        async fn try_append(&self, entries: std::ops::Range<u64>, committed: LogId<R>) -> Bytes {
             let log_id = |index| codec::new_log_id::<R>(2, index);
             let entry = |index| Entry::<R> { log_id: log_id(index), payload: EntryPayload::Blank };
             let request = AppendEntriesRequest::<Types<R>> {
                 vote: VoteOf::<R>::new_committed(2, LEADER),
                 prev_log_id: Some(log_id(entries.start - 1)),
                 entries: entries.map(entry).collect(),
-                leader_commit: Some(log_id(committed)),
+                leader_commit: Some(committed),
             };
             let call = AppendCall { has_majority: true, now: ClusterTime(1), request, stored: None };
-            let answer = self.service.serve(LEADER, CallKind::Append, call.encode()).await;
-            let answer = Result::<AppendEntriesResponse<Types<R>>, String>::decode(&answer).unwrap();
-            assert!(matches!(answer, Ok(AppendEntriesResponse::Success)), "{answer:?}");
+            self.service.serve(LEADER, CallKind::Append, call.encode()).await
         }
 
         async fn applies(&self, index: u64) -> bool {
             self.replica.0.effects.wait_until_applied::<R>(index, Duration::from_secs(10)).await
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_commit_of_a_later_term_than_its_append_commits_nothing() {
+        let follower = Follower::start(&Arc::default()).await;
+        follower.send_snapshot(5).await;
+        follower.append(6..11, 5).await;
+        assert_eq!(follower.try_append(11..11, codec::new_log_id::<R>(3, 8)).await, MALFORMED);
+        assert!(!follower.applies(6).await);
+        follower.replica.shutdown().await;
     }
 
     #[tokio::test]
