@@ -4,7 +4,9 @@ pub(crate) mod coalescing;
 pub(crate) mod codec;
 pub(crate) mod config;
 pub(crate) mod consensus;
+pub(crate) mod flushes;
 pub(crate) mod founding;
+pub(crate) mod joint_consensus;
 pub(crate) mod leadership;
 pub(crate) mod leading;
 pub(crate) mod listener;
@@ -13,7 +15,6 @@ pub(crate) mod network;
 pub(crate) mod pacing;
 mod planted;
 pub(crate) mod poison;
-pub(crate) mod read_quorum;
 pub(crate) mod snapshots;
 pub(crate) mod state_machine;
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! The replicas' async runtime, on the simulated scheduler.
 
+mod watch;
+
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
@@ -10,9 +12,9 @@ use holdfast_replica::runtime::env::AsyncRuntime;
 use holdfast_replica::runtime::env::primitives::{
     Instant, OptionalSend, TokioMpsc, TokioMutex, TokioOneshot,
 };
-use openraft_rt_sim::SimWatch;
 use rand::rngs::SmallRng;
 
+use self::watch::SimWatch;
 use super::executor::{self, Nanos, Sleep};
 
 /// The runtime of simulated nodes.
@@ -66,6 +68,14 @@ impl Sub for SimInstant {
 impl Instant for SimInstant {
     fn now() -> Self {
         Self(executor::local_now())
+    }
+
+    fn checked_add(&self, span: Duration) -> Option<Self> {
+        self.0.checked_add(span.as_nanos().try_into().ok()?).map(Self)
+    }
+
+    fn checked_sub(&self, span: Duration) -> Option<Self> {
+        self.0.checked_sub(span.as_nanos().try_into().ok()?).map(Self)
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_core::Op;
 use holdfast_core::planted::if_planted;
 use openraft::rt::WatchReceiver;
-use openraft_rt::{Instant as _, Select2};
+use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
 use crate::propose::queue::Proposals;
@@ -41,10 +41,12 @@ pub(crate) struct LeaderClock<R: Runtime> {
 impl<R: Runtime> LeaderClock<R> {
     /// Starts and stops the clock as this node gains and loses leadership.
     pub(crate) async fn follow_elections(self: Arc<Self>) {
-        let mut metrics = self.consensus.raft.server_metrics();
+        let metrics = self.consensus.raft.server_metrics();
+        let mut role_changes = self.consensus.role_changes.watch();
         let mut term_and_reopen = self.effects.term_and_reopen.watch();
         let mut last = None;
         loop {
+            role_changes.take();
             let (state, leader, term) = {
                 let now = metrics.borrow_watched();
                 self.effects.pacing.set_voters(&now.membership_config.voter_ids().collect());
@@ -57,9 +59,7 @@ impl<R: Runtime> LeaderClock<R> {
             }
             term_and_reopen.take();
             self.consensus.leadership.update(state.is_leader().then_some(term), &self.effects.progress.get());
-            if let Select2::First(Err(_)) = R::select2(metrics.changed(), term_and_reopen.changed()).await {
-                return;
-            }
+            R::select2(role_changes.changed(), term_and_reopen.changed()).await;
         }
     }
 

@@ -1,11 +1,9 @@
-//! Sends heartbeats. openraft's own timer fires five times as often and on every node, which would dominate an idle
-//! cluster's CPU use.
+//! Sends heartbeats. openraft's own timer has one setting for their interval and their timeout, which must be longer.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::rt::WatchReceiver;
-use openraft_rt::Select2;
 
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::Runtime;
@@ -14,8 +12,10 @@ use crate::runtime::local_node::LocalNode;
 /// Runs until the Raft core stops.
 pub(crate) async fn run<R: Runtime>(node: Arc<LocalNode>, consensus: Arc<Consensus<R>>) {
     let interval = Duration::from_millis(node.timing.heartbeat_ms);
-    let mut metrics = consensus.raft.server_metrics();
+    let metrics = consensus.raft.server_metrics();
+    let mut role_changes = consensus.role_changes.watch();
     loop {
+        role_changes.take();
         let leads = metrics.borrow_watched().state.is_leader();
         consensus.leadership.keep_clock_running();
         if leads && consensus.raft.trigger().heartbeat().await.is_err() {
@@ -27,8 +27,6 @@ pub(crate) async fn run<R: Runtime>(node: Arc<LocalNode>, consensus: Arc<Consens
                 false => std::future::pending().await,
             }
         };
-        if let Select2::First(Err(_)) = R::select2(metrics.changed(), next).await {
-            return;
-        }
+        R::select2(role_changes.changed(), next).await;
     }
 }

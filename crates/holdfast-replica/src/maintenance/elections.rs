@@ -94,7 +94,11 @@ impl<R: Runtime> Elections<R> {
             _ if !left.is_zero() && !is_only_voter => return left,
             Some(followed) => self.campaign(followed, ballot).await,
             // A candidate votes for itself. The only voter has nobody to get lost entries from.
-            None if self.bootstrap.may_vote() || is_only_voter => self.request_pre_votes().await,
+            None if self.bootstrap.may_vote() || is_only_voter => {
+                // After a restart, openraft grants the last leader a whole lease.
+                self.consensus.end_lease(ballot.vote).await;
+                self.request_pre_votes().await;
+            }
             None => {}
         }
         timeout

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use openraft::rt::WatchReceiver;
 use openraft_rt::Select2;
 
 use crate::membership::other_clusters::OtherClusters;
@@ -26,12 +25,11 @@ impl<R: Runtime> OtherClusters<R> {
     /// Remembers each change of an address, and asks who is at the former ones.
     pub(crate) async fn watch_addresses(self: Arc<Self>, peering: Peering) {
         let remember = async {
-            let mut metrics = self.consensus.raft.server_metrics();
+            let mut role_changes = self.consensus.role_changes.watch();
             loop {
+                role_changes.take();
                 self.remember_addresses();
-                if metrics.changed().await.is_err() {
-                    return;
-                }
+                role_changes.changed().await;
             }
         };
         let probe = async {

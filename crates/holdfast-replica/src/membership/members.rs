@@ -21,7 +21,7 @@ use crate::network::compatibility::unsupported_version;
 use crate::network::messages::{self, ChangeRefusal, ForceMode, NodeReport, OperateReply, OperatorRequest};
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::{Consensus, MemberList};
-use crate::raft::types::Types;
+use crate::raft::joint_consensus::{Change, ChangeError, commit_change};
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
 
@@ -61,8 +61,6 @@ impl Drop for ChangeGuard {
         self.0.store(false, Ordering::Release);
     }
 }
-
-type Change = ChangeMembers<NodeId, BasicNode>;
 
 type Checked = Result<(), ChangeRefusal>;
 
@@ -333,9 +331,9 @@ impl<R: Runtime> Members<R> {
         let (raft, leader) = (self.consensus.raft.clone(), self.node.id);
         let (done, changed) = oneshot::channel();
         drop(R::spawn(async move {
-            let result = raft.change_membership(change, false).await;
+            let result = commit_change::<R>(&raft, change).await;
             drop(guard);
-            let _ = done.send(result.map(|_| ()));
+            let _ = done.send(result);
         }));
         match R::timeout(timeout, changed).await {
             Ok(Ok(Ok(()))) => OperateReply::Done { leader },
@@ -436,8 +434,12 @@ fn no_such_member(node: NodeId) -> ChangeRefusal {
     ChangeRefusal::NoSuchMember(format!("node {node} is no member of this cluster"))
 }
 
-fn refused<R: Runtime>(error: &RaftError<Types<R>, ClientWriteError<Types<R>>>) -> OperateReply {
+fn refused<R: Runtime>(error: &ChangeError<R>) -> OperateReply {
     match error {
+        // This passes once the new leader's first entry is committed, and the caller tries again.
+        RaftError::APIError(ClientWriteError::ChangeMembershipError(
+            ChangeMembershipError::UncommittedLeaderLog(_),
+        )) => OperateReply::Unknown("the leader has just been elected".into()),
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
             OperateReply::Refused(match error {
                 ChangeMembershipError::InProgress(_) => ChangeRefusal::InProgress,

@@ -19,6 +19,7 @@ pub(crate) fn config(timing: Timing) -> Result<Arc<Config>, String> {
         // `maintenance::elections` starts elections, and `raft::voting` ends leases. These two cannot change while the
         // node runs, so they are only the limits of a vote request and of a lease.
         enable_tick: false,
+        enable_elect: false,
         election_timeout_min: vote_timeout_ms,
         election_timeout_max: vote_timeout_ms + 1,
         // The whole transfer of a snapshot, which may be large.
@@ -26,14 +27,12 @@ pub(crate) fn config(timing: Timing) -> Result<Arc<Config>, String> {
         // Entries are batches of up to 256 KiB.
         max_payload_entries: 64,
         max_append_entries: Some(1024),
-        // A follower gets entries as long as the log has them.
-        replication_lag_threshold: u64::MAX,
         // `maintenance::background` triggers snapshots by log size.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        backoff: "20ms 40ms 80ms ...500ms".into(),
+        backoff: Some("20ms 40ms 80ms ...500ms".into()),
         broadcast_submitted_on_append: Some(true),
-        // A restarted leader must be elected again. In its old term it could serve stale reads.
+        // A restarted leader would campaign at once, before it has asked whether its data directory is current.
         enable_leader_restore: Some(false),
         // A follower whose disk ignores fsync can lose acknowledged entries. The leader resends them instead of
         // panicking.

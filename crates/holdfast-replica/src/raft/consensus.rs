@@ -1,7 +1,7 @@
 //! The running Raft instance, and queries on its state.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use holdfast_core::StorageId;
 use openraft::Membership;
@@ -9,11 +9,13 @@ use openraft::impls::BasicNode;
 use openraft::rt::WatchReceiver;
 
 use crate::network::messages::OperatorRequest;
+use crate::raft::flushes::Flushes;
 use crate::raft::leadership::Leadership;
 use crate::raft::snapshots::SnapshotStore;
 use crate::raft::state_machine::{Raft, StateMachine};
 use crate::raft::types::LogId;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
+use crate::runtime::watch::Watched;
 
 /// openraft together with its state machine and snapshots.
 pub(crate) struct Consensus<R: Runtime> {
@@ -22,6 +24,11 @@ pub(crate) struct Consensus<R: Runtime> {
     pub(crate) machine: StateMachine<R>,
     pub(crate) snapshots: SnapshotStore<R>,
     pub(crate) leadership: Arc<Leadership<R>>,
+    pub(crate) flushes: Flushes,
+    /// Changes with the vote, this node's role, the leader and the members.
+    pub(crate) role_changes: Watched<()>,
+    /// When this node has started, or has last given up its leader's lease.
+    pub(crate) lease_ended: Mutex<R::Instant>,
 }
 
 impl<R: Runtime> Consensus<R> {
@@ -76,11 +83,17 @@ impl<R: Runtime> Consensus<R> {
         (applied, index(&metrics.cluster_committed).max(applied))
     }
 
-    pub(crate) async fn stopped(&self) -> String {
+    /// Feeds `role_changes` from openraft's metrics, which also change with each append. Returns why the core has stopped.
+    pub(crate) async fn publish_role_changes(&self) -> String {
         let mut metrics = self.raft.server_metrics();
+        let mut last = None;
         loop {
-            if let Some(why) = self.failure() {
-                return why;
+            let roles = {
+                let now = metrics.borrow_and_update();
+                (now.vote, now.state, now.current_leader, *now.membership_config.log_id())
+            };
+            if last.replace(roles) != Some(roles) {
+                self.role_changes.set(());
             }
             if metrics.changed().await.is_err() {
                 return self.failure().unwrap_or_else(|| "the core has stopped".into());

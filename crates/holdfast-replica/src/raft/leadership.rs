@@ -12,7 +12,6 @@ use openraft_rt::Instant as _;
 use crate::raft::founding::FOUNDER;
 use crate::raft::leading::Leading;
 use crate::raft::listener::Progress;
-use crate::raft::read_quorum::ReadQuorum;
 use crate::raft::state_machine::Raft;
 use crate::raft::types::Types;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
@@ -39,7 +38,6 @@ pub(crate) struct Leadership<R: Runtime> {
     timing: Timing,
     metrics: Arc<Metrics>,
     raft: Raft<R>,
-    pub(crate) read_quorum: ReadQuorum,
     leading: Watched<Option<Leading<R>>>,
     /// When this node last heard from a leader that had a majority.
     heard: Mutex<Option<R::Instant>>,
@@ -65,7 +63,6 @@ impl<R: Runtime> Leadership<R> {
             timing,
             metrics,
             raft,
-            read_quorum: ReadQuorum::default(),
             leading: Watched::new(None),
             heard: Mutex::new(None),
             last_message: Mutex::new(None),

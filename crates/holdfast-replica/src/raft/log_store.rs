@@ -14,6 +14,7 @@ use openraft_rt::Instant as _;
 use tokio::sync::oneshot;
 
 use crate::raft::codec;
+use crate::raft::flushes::Flushes;
 use crate::raft::pacing::Pacing;
 use crate::raft::types::{Entry, LogId, Types, VoteOf};
 use crate::runtime::env::{DiskDone, NodeId, Runtime};
@@ -29,6 +30,7 @@ pub(super) const APPEND_BYTES_MAX: usize = 128 << 10;
 /// Reports a write to openraft only once it is durable.
 pub(crate) struct LogStore<R> {
     pub(super) log: Log,
+    pub(crate) flushes: Flushes,
     metrics: Arc<Metrics>,
     node: NodeId,
     pacing: Arc<Pacing>,
@@ -39,6 +41,7 @@ impl<R> Clone for LogStore<R> {
     fn clone(&self) -> Self {
         Self {
             log: self.log.clone(),
+            flushes: self.flushes.clone(),
             metrics: self.metrics.clone(),
             node: self.node,
             pacing: self.pacing.clone(),
@@ -49,7 +52,7 @@ impl<R> Clone for LogStore<R> {
 
 impl<R: Runtime> LogStore<R> {
     pub(crate) fn new(log: Log, metrics: Arc<Metrics>, node: NodeId, pacing: Arc<Pacing>) -> Self {
-        Self { log, metrics, node, pacing, _runtime: PhantomData }
+        Self { log, flushes: Flushes::default(), metrics, node, pacing, _runtime: PhantomData }
     }
 }
 
@@ -155,12 +158,15 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
         let begun = R::Instant::now();
         let node = self.node;
         let pacing = self.pacing.clone();
+        let flushes = self.flushes.clone();
+        flushes.begin();
         let done = move |result: io::Result<()>| {
             metrics.appended(R::Instant::now() - begun);
             if let (Ok(()), Some(last)) = (&result, last) {
                 pacing.has_stored(node, last);
             }
             callback.io_completed(result);
+            flushes.complete();
         };
         self.log.append(records, Box::new(done));
         Ok(())

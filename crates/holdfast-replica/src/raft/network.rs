@@ -13,8 +13,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, alias};
 use openraft_rt::{Instant as _, Select2};
@@ -26,7 +26,7 @@ use crate::raft::leadership::Leadership;
 use crate::raft::log_store::APPEND_BYTES_MAX;
 use crate::raft::pacing::Pacing;
 use crate::raft::types::{Types, VoteOf};
-use crate::raft::wire::{AppendCall, Wire};
+use crate::raft::wire::{AppendCall, AppendReply, Wire};
 use crate::raft::{coalescing, codec};
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::metrics::{Metrics, SnapshotWork};
@@ -95,7 +95,12 @@ impl<R: Runtime> RaftNetworkFactory<Types<R>> for Network<R> {
             leadership: self.leadership.clone(),
             metrics: self.metrics.clone(),
             pacing: self.pacing.clone(),
+            sends_heartbeats: false,
         }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, node: &BasicNode) -> Peer<R> {
+        Peer { sends_heartbeats: true, ..self.new_client(target, node).await }
     }
 }
 
@@ -105,6 +110,7 @@ pub(crate) struct Peer<R: Runtime> {
     leadership: LeadershipSlot<R>,
     metrics: Arc<Metrics>,
     pacing: Arc<Pacing>,
+    sends_heartbeats: bool,
 }
 
 impl<R: Runtime> Peer<R> {
@@ -129,11 +135,11 @@ impl<R: Runtime> Peer<R> {
     fn append(
         &self,
         request: AppendEntriesRequest<Types<R>>,
-    ) -> BoxFuture<'static, RpcResult<R, AppendEntriesResponse<Types<R>>>> {
+    ) -> BoxFuture<'static, RpcResult<R, AppendResult<Types<R>>>> {
         let leadership = self.leadership.get().and_then(Weak::upgrade);
-        let (node, term) = (self.address.node, request.vote.leader_id().term);
+        let previous = request.prev_log_id;
+        let last = request.last_log_id();
         let leader = leadership.as_deref();
-        let round = leader.map_or(0, |leader| leader.read_quorum.round());
         let call = AppendCall {
             has_majority: leader.is_some_and(Leadership::has_majority),
             now: leader.and_then(Leadership::leading).map_or(ClusterTime(0), |leading| leading.now()),
@@ -144,13 +150,8 @@ impl<R: Runtime> Peer<R> {
         let timeout = APPEND_TIMEOUT + Duration::from_millis(body.len() as u64 / BYTES_PER_MS_MIN);
         let call = self.transport.call(&self.address(), PeerLane::Consensus, CallKind::Append, body, timeout);
         Box::pin(async move {
-            let answer = read_answer::<R, _>(call.await)?;
-            if let Some(leadership) = leadership
-                && !matches!(answer, AppendEntriesResponse::HigherVote(_))
-            {
-                leadership.read_quorum.acknowledge(node, term, round);
-            }
-            Ok(answer)
+            let reply = read_answer::<R, AppendReply<R>>(call.await)?;
+            reply.into_result(previous, last).ok_or_else(malformed_answer::<R>)
         })
     }
 
@@ -198,11 +199,14 @@ fn network_error<R: Runtime>(error: io::Error) -> NetworkError<Types<R>> {
     NetworkError::new(&error)
 }
 
+fn malformed_answer<R: Runtime>() -> RPCError<Types<R>> {
+    network_error::<R>(io::Error::other("the peer's answer is malformed")).into()
+}
+
 /// Decodes a reply. An error in it means that the peer's openraft has stopped.
 fn read_answer<R: Runtime, T: Wire>(answer: Result<Bytes, CallError>) -> RpcResult<R, T> {
     let bytes = answer.map_err(|error| unreachable_error::<R>(&error))?;
-    let answer: Result<T, String> = Wire::decode(&bytes)
-        .ok_or_else(|| network_error::<R>(io::Error::other("the peer's answer is malformed")))?;
+    let answer: Result<T, String> = Wire::decode(&bytes).ok_or_else(malformed_answer::<R>)?;
     answer.map_err(|why| Unreachable::new(&io::Error::other(why)).into())
 }
 
@@ -213,19 +217,19 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         &mut self,
         request: AppendEntriesRequest<Types<R>>,
         _: RPCOption,
-    ) -> RpcResult<R, AppendEntriesResponse<Types<R>>> {
+    ) -> RpcResult<R, AppendResult<Types<R>>> {
         self.append(request).await
     }
 
-    /// Pipelines appends until one does not fully succeed. Ignores openraft's timeout, which is too short for distant
-    /// followers. openraft still times heartbeats out itself.
+    /// Pipelines appends until one does not fully succeed. Only a heartbeat ends at openraft's timeout, because the next
+    /// one waits for it. For entries, that timeout is too short at a distance.
     ///
     /// The input is asked for a batch before anything is sent: otherwise a dead peer would keep the caller spinning.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        _: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<R, BoxStream<'s, RpcResult<R, StreamAppendResult<Types<R>>>>>>
+        option: RPCOption,
+    ) -> BoxFuture<'s, RpcResult<R, BoxStream<'s, RpcResult<R, AppendResult<Types<R>>>>>>
     where
         S: futures_util::Stream<Item = AppendEntriesRequest<Types<R>>> + OptionalSend + Unpin + 'static,
     {
@@ -239,12 +243,11 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
                 room.clone().acquire_many_owned(bytes as u32).map(|share| (request, share))
             })
             .map(move |(request, share)| {
-                let previous = request.prev_log_id;
-                let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+                let last = request.last_log_id();
                 let answer = peer.append(request);
                 async move {
                     let _share = share;
-                    answer.await.map(|answer| (answer, previous, last))
+                    answer.await.map(|answer| (answer, last))
                 }
             })
             .buffered(APPENDS_IN_FLIGHT_MAX)
@@ -252,8 +255,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
                 if *is_over {
                     return future::ready(None);
                 }
-                let result = answer.map(|(answer, previous, last)| {
-                    let result = answer.into_stream_result(previous, last);
+                let result = answer.map(|(result, last)| {
                     if let Ok(Some(matching)) = &result {
                         peer.pacing.has_stored(node, matching.index);
                     }
@@ -263,7 +265,11 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
                 *is_over |= result.is_err();
                 future::ready(Some(result))
             });
-        let answers: BoxStream<'s, _> = Box::pin(answers);
+        let answers: BoxStream<'s, _> = if self.sends_heartbeats {
+            Box::pin(answers.take_until(R::sleep(option.hard_ttl())))
+        } else {
+            Box::pin(answers)
+        };
         Box::pin(future::ready(Ok(answers)))
     }
 

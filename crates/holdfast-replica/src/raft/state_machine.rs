@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{Stream, TryStreamExt};
 use holdfast_core::planted::if_planted;
 use holdfast_core::{Applied, Batch, LockTable, VersionRange};
-use openraft::impls::BasicNode;
+use openraft::alias::PayloadOf;
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
 use openraft_rt::Instant as _;
@@ -20,8 +20,8 @@ use crate::raft::codec::{self, raised_by};
 use crate::raft::listener::{ApplyListener, OnApplied, Position, StateChange};
 use crate::raft::poison::PoisonEntry;
 use crate::raft::snapshots::{SnapshotBuilder, SnapshotStore, read_table};
-use crate::raft::types::{BatchBytes, LogId, Outcomes, SnapshotMeta, StoredMembership, Types};
-use crate::runtime::env::{NodeId, Runtime};
+use crate::raft::types::{LogId, Outcomes, SnapshotMeta, StoredMembership, Types};
+use crate::runtime::env::Runtime;
 use crate::runtime::metrics::SnapshotWork;
 use crate::runtime::watch::Watched;
 use crate::storage::snapshot_files::SnapshotFile;
@@ -166,11 +166,7 @@ impl<R: Runtime> StateMachine<R> {
     }
 
     /// Applies one entry and notifies the listener under the same lock.
-    fn apply_entry(
-        &self,
-        log_id: LogId<R>,
-        payload: EntryPayload<BatchBytes, NodeId, BasicNode>,
-    ) -> io::Result<Outcomes> {
+    fn apply_entry(&self, log_id: LogId<R>, payload: PayloadOf<Types<R>>) -> io::Result<Outcomes> {
         let index = log_id.index;
         let (batch, bytes) = match &payload {
             EntryPayload::Normal(bytes) if self.skips(index, &bytes.0) => {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use holdfast_core::Outcome;
 use openraft::impls::{BasicNode, BoxedErrorSource, InlineBatch, OneshotResponder, Vote, leader_id_std};
 use openraft::vote::RaftLeaderId;
-use openraft::{EntryPayload, OptionalSend, RaftTypeConfig};
+use openraft::{ChangeMembers, EntryPayload, Membership, OptionalSend, RaftTypeConfig};
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::env::{NodeId, Runtime};
@@ -24,7 +24,9 @@ impl<R: Runtime> RaftTypeConfig for Types<R> {
     type Term = u64;
     type LeaderId = leader_id_std::LeaderId<u64, NodeId>;
     type Vote = Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Self::D, Self::NodeId, Self::Node>;
+    type Membership = Membership<NodeId, BasicNode>;
+    type MembershipEdit = ChangeMembers<NodeId, BasicNode>;
+    type Payload = EntryPayload<Self::D, Self::Membership>;
     type Entry = openraft::Entry<<Self::LeaderId as RaftLeaderId>::Committed, Self::Payload>;
     type AsyncRuntime = R;
     type Responder<T>

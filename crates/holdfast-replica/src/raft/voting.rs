@@ -42,8 +42,11 @@ impl<R: Runtime> Consensus<R> {
     }
 
     pub(crate) async fn answer_vote(&self, mut request: VoteRequest<Types<R>>) -> Answer<R> {
-        // This flag makes openraft ignore its own lease, and changes nothing else.
-        request.leadership_transfer |= self.is_lease_over(&self.ballot().await?);
+        let ballot = self.ballot().await?;
+        // A transfer from the leader of this vote makes openraft ignore its own lease, and changes nothing else.
+        if request.leadership_transfer_from.is_some() || self.is_lease_over(&ballot) {
+            request.leadership_transfer_from = Some(ballot.vote);
+        }
         self.raft.vote(request).await
     }
 
@@ -54,19 +57,23 @@ impl<R: Runtime> Consensus<R> {
         let mut answer = self.raft.pre_vote(request).await?;
         if !ballot.vote.committed {
             answer.vote_granted &= ballot.age() >= self.leadership.election_time();
-        } else if self.is_lease_over(&ballot) {
-            answer.vote_granted |= term > answer.vote.leader_id().term && last_log_id >= answer.last_log_id;
+        } else {
+            let could_win = term > answer.vote.leader_id().term && last_log_id >= answer.last_log_id;
+            answer.vote_granted = could_win && self.is_lease_over(&ballot);
         }
         Ok(answer)
     }
 
-    /// Lets this node vote and campaign at once, if `vote` is still its vote.
+    /// Lets this node vote and campaign at once, if `vote` is still its vote. The leader's next message renews the lease.
     pub(crate) async fn end_lease(&self, vote: VoteOf<R>) {
-        // A transfer to a node that does not exist does just that. It fails only if the core has stopped.
+        *self.lease_ended.lock().expect("no holder panics") = R::Instant::now();
+        // A transfer to a node that does not exist ends openraft's lease. It fails only if the core has stopped.
         let _ = self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, FOUNDER, None)).await;
     }
 
     fn is_lease_over(&self, ballot: &Ballot<R>) -> bool {
-        ballot.age() >= self.leadership.lease() && !(ballot.leads && self.leadership.has_majority())
+        let was_ended = ballot.touched <= Some(*self.lease_ended.lock().expect("no holder panics"));
+        (was_ended || ballot.age() >= self.leadership.lease())
+            && !(ballot.leads && self.leadership.has_majority())
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_core::ClusterTime;
 use openraft::EntryPayload;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::de::DeserializeOwned;
@@ -130,7 +130,41 @@ impl<R: Runtime> Wire for AppendEntriesRequest<Types<R>> {
     }
 }
 
-impl<R: Runtime> Wire for AppendEntriesResponse<Types<R>> {
+/// A follower's reply to an append. It leaves out the log ids that the leader knows from its request.
+#[derive(Debug)]
+pub(crate) enum AppendReply<R: Runtime> {
+    Success,
+    /// Part of the format, but no version sends it.
+    PartialSuccess(Option<LogId<R>>),
+    Conflict,
+    HigherVote(VoteOf<R>),
+}
+
+impl<R: Runtime> AppendReply<R> {
+    pub(crate) fn of(result: AppendResult<Types<R>>) -> Self {
+        match result {
+            Ok(_) => Self::Success,
+            Err(AppendError::Conflict { .. }) => Self::Conflict,
+            Err(AppendError::HigherVote(vote)) => Self::HigherVote(vote),
+        }
+    }
+
+    /// The result of the request with the entries after `previous` up to `last`. `None` if the reply cannot belong to it.
+    pub(crate) fn into_result(
+        self,
+        previous: Option<LogId<R>>,
+        last: Option<LogId<R>>,
+    ) -> Option<AppendResult<Types<R>>> {
+        Some(match self {
+            Self::Success => Ok(last),
+            Self::PartialSuccess(matching) => Ok(matching),
+            Self::Conflict => Err(AppendError::Conflict { log_id: previous?, hint: None }),
+            Self::HigherVote(vote) => Err(AppendError::HigherVote(vote)),
+        })
+    }
+}
+
+impl<R: Runtime> Wire for AppendReply<R> {
     type Record = AppendReplyRecord;
 
     fn to_record(&self) -> Self::Record {
@@ -156,11 +190,14 @@ impl<R: Runtime> Wire for VoteRequest<Types<R>> {
     type Record = (VoteRecord, LogIdRecord, bool);
 
     fn to_record(&self) -> Self::Record {
-        (put_vote::<R>(&self.vote), put_id::<R>(self.last_log_id), self.leadership_transfer)
+        (put_vote::<R>(&self.vote), put_id::<R>(self.last_log_id), self.leadership_transfer_from.is_some())
     }
 
-    fn from_record((vote, last, leadership_transfer): Self::Record) -> Option<Self> {
-        Some(Self { vote: get_vote::<R>(vote)?, last_log_id: get_id::<R>(last), leadership_transfer })
+    fn from_record((vote, last, is_transfer): Self::Record) -> Option<Self> {
+        let vote = get_vote::<R>(vote)?;
+        // The record does not name the leader that transfers. `Consensus::answer_vote` puts it in.
+        let leadership_transfer_from = is_transfer.then_some(vote);
+        Some(Self { vote, last_log_id: get_id::<R>(last), leadership_transfer_from })
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use openraft::raft::{AppendEntriesResponse, TransferLeaderRequest, VoteRequest};
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use openraft::storage::Snapshot;
 use openraft_rt::Instant as _;
 
@@ -17,11 +17,10 @@ use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::network::{ChunkCall, ChunkReply};
 use crate::raft::types::Types;
-use crate::raft::wire::{AppendCall, Wire};
+use crate::raft::wire::{AppendCall, AppendReply, Wire};
 use crate::requests::components::Components;
 use crate::requests::{read_ahead, read_index};
 use crate::runtime::env::{CallKind, NodeId, PeerService, Runtime};
-use crate::storage::log::LogPoint;
 use crate::storage::snapshot_files::SnapshotWriter;
 
 const LOG_EVERY: Duration = Duration::from_secs(1);
@@ -74,9 +73,13 @@ impl<R: Runtime> Service<R> {
         if is_known {
             self.inner.consensus.leadership.heard_from_leader(term, now, has_majority);
         }
-        let answer = self.inner.consensus.raft.append_entries(request).await;
-        let is_my_leader =
-            matches!(&answer, Ok(answer) if !matches!(answer, AppendEntriesResponse::HigherVote(_)));
+        let is_heartbeat = request.entries.is_empty();
+        let earlier_flushes = self.inner.consensus.flushes.earlier();
+        let answer = self.inner.consensus.raft.append_entries(request).await.map(AppendReply::<R>::of);
+        if is_heartbeat && matches!(answer, Ok(AppendReply::Success)) {
+            earlier_flushes.await;
+        }
+        let is_my_leader = matches!(&answer, Ok(answer) if !matches!(answer, AppendReply::HigherVote(_)));
         if is_my_leader && !is_known {
             self.inner.consensus.leadership.heard_from_leader(term, now, has_majority);
         }
@@ -153,11 +156,6 @@ impl<R: Runtime> Service<R> {
         }
         // The file must be durable even if the log covers it: the reply does not wait for the log's fsync.
         let snapshot = incoming.writer.finish().await?;
-        if self.inner.log_goes_beyond(snapshot.point()).await?
-            && let Some(vote) = self.inner.storage.log.vote()
-        {
-            return Ok(ChunkReply::Done(vote.to_vec()));
-        }
         let installed =
             self.inner.consensus.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
         let response = installed.map_err(std::io::Error::other)?;
@@ -202,21 +200,6 @@ impl<R: Runtime> Service<R> {
 
 fn result<T: Wire, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
     answer.map_err(|error| error.to_string()).encode()
-}
-
-impl<R: Runtime> Components<R> {
-    /// Whether the log has this entry and later ones. openraft must not install such a snapshot: it would treat the log
-    /// as ending there, and apply nothing until the next entry arrives.
-    async fn log_goes_beyond(&self, point: &LogPoint) -> std::io::Result<bool> {
-        let LogPoint { index, id } = point;
-        if self.storage.log.last().is_none_or(|last| last.index <= *index)
-            || *index < self.storage.log.first_index()
-        {
-            return Ok(false);
-        }
-        let entry = self.storage.log.read(*index..*index + 1, 0).await?.pop();
-        Ok(entry.is_some_and(|entry| entry.index == *index && entry.id == *id))
-    }
 }
 
 /// Gives each call's future its own handle to the service.
@@ -322,8 +305,8 @@ mod tests {
 
         async fn append(&self, entries: std::ops::Range<u64>, committed: u64) {
             let answer = self.try_append(entries, codec::new_log_id::<R>(2, committed)).await;
-            let answer = Result::<AppendEntriesResponse<Types<R>>, String>::decode(&answer).unwrap();
-            assert!(matches!(answer, Ok(AppendEntriesResponse::Success)), "{answer:?}");
+            let answer = Result::<AppendReply<R>, String>::decode(&answer).unwrap();
+            assert!(matches!(answer, Ok(AppendReply::Success)), "{answer:?}");
         }
 
         async fn try_append(&self, entries: std::ops::Range<u64>, committed: LogId<R>) -> Bytes {
@@ -354,6 +337,18 @@ mod tests {
         follower.replica.shutdown().await;
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_that_cannot_write_confirms_no_heartbeat() {
+        let disk = Arc::new(MemoryDisk::new());
+        let follower = Follower::start(&disk).await;
+        follower.send_snapshot(5).await;
+        follower.append(6..7, 5).await;
+        disk.set_capacity(Some(16 << 10));
+        for entries in [7..1_000, 7..7] {
+            assert!(tokio::time::timeout(Duration::from_secs(1), follower.append(entries, 5)).await.is_err());
+        }
+    }
+
     #[tokio::test]
     async fn a_follower_ahead_of_a_snapshot_applies_all_committed_entries() {
         let follower = Follower::start(&Arc::default()).await;
@@ -369,7 +364,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_acknowledged_snapshot_survives_the_loss_of_the_unsynced_log() {
         const LAST: u64 = 1_000;
-        // `log_goes_beyond` skips the first snapshot. openraft skips the second as already committed.
+        // openraft skips both snapshots as already committed.
         for index in [LAST - 1, LAST] {
             let disk = Arc::new(MemoryDisk::new());
             let follower = Follower::start(&disk).await;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use holdfast_core::ClusterTime;
 use holdfast_core::planted::{Bug, if_planted, planted};
 use openraft::ReadPolicy;
-use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 use tokio::sync::{mpsc, oneshot};
 
@@ -128,14 +127,7 @@ impl<R: Runtime> Rounds<R> {
         if_planted!(OldLeaderReadsStale, return Some(self.leadership.leading()?.unconfirmed_point()));
         let confirmed = async {
             let term = self.leadership.leading()?.term;
-            let quorum = &self.leadership.read_quorum;
-            let round = quorum.begin_round();
             let (read_log_id, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
-            // The heartbeats that openraft has just exchanged normally complete this at once.
-            let members = self.raft.metrics().borrow_watched().membership_config.clone();
-            quorum
-                .confirmed(self.leadership.node(), term, round, members.membership().get_joint_config())
-                .await;
             let leading = self.leadership.leading().filter(|leading| leading.term == term)?;
             Some(ReadPoint { index: read_log_id.index(), now: leading.now() })
         };

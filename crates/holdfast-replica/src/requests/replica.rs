@@ -7,7 +7,7 @@ use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
     AttemptKey, ClusterTime, LockName, LockTable, ManyGrant, Place, Rejection, SnapshotView,
 };
-use openraft_rt::Select3;
+use openraft_rt::Select2;
 
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::requests::acquire::{self, Delivery, Started};
@@ -158,8 +158,8 @@ impl<R: Runtime> Replica<R> {
             let failure = self.0.node.failure.wait_for(Option::is_some).await;
             failure.expect("that is what was waited for")
         };
-        let why = match R::select3(reported, self.0.consensus.stopped(), self.0.tasks.failed()).await {
-            Select3::First(why) | Select3::Second(why) | Select3::Third(why) => why,
+        let why = match R::select2(reported, self.0.tasks.failed()).await {
+            Select2::First(why) | Select2::Second(why) => why,
         };
         // Prefers the root cause.
         self.0.failure().unwrap_or(why)

@@ -14,7 +14,7 @@ pub use openraft_rt::AsyncRuntime;
 
 /// Building blocks for an [`AsyncRuntime`].
 pub mod primitives {
-    pub use openraft_rt::{Instant, OptionalSend};
+    pub use openraft_rt::{Instant, OptionalSend, OptionalSync, watch};
     pub use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot};
 }
 

@@ -16,9 +16,7 @@ use holdfast_core::{
     Fence, LockName, LockTable, Metadata, Op, Origin, Owner, Rejection, StorageId, Ttl, VersionRange, Wait,
 };
 use openraft::impls::BasicNode;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
-};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::{EntryPayload, Membership};
 use openraft_rt_tokio::TokioRuntime;
 use test_support::{PATIENCE, eventually};
@@ -35,7 +33,7 @@ use crate::raft::codec;
 use crate::raft::log_store::durable;
 use crate::raft::network::{ChunkCall, ChunkReply};
 use crate::raft::types::{BatchBytes, Entry, SnapshotMeta, StoredMembership, Types, VoteOf};
-use crate::raft::wire::{AppendCall, Wire};
+use crate::raft::wire::{AppendCall, AppendReply, Wire};
 use crate::requests::calls::Consistency;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{CallError, CallKind, Disk, DiskLane, DiskOp, PeerAddress, PeerLane, Transport};
@@ -110,7 +108,7 @@ fn membership() -> Membership<u64, BasicNode> {
     Membership::new(vec![BTreeSet::from([1])], nodes).unwrap()
 }
 
-fn entry(index: u64, payload: EntryPayload<BatchBytes, u64, BasicNode>) -> Entry<R> {
+fn entry(index: u64, payload: EntryPayload<BatchBytes, Membership<u64, BasicNode>>) -> Entry<R> {
     Entry::<R> { log_id: codec::new_log_id::<R>(if index == 0 { 0 } else { 1 }, index), payload }
 }
 
@@ -370,7 +368,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         ],
         leader_commit: log_id(5),
     };
-    let answer = |answer: AppendEntriesResponse<Types<R>>| round_trip(&Ok::<_, String>(answer));
+    let answer = |answer: AppendReply<R>| round_trip(&Ok::<_, String>(answer));
     let frame = |role| {
         let mut out = BytesMut::new();
         frame::encode(&Frame { id: 5, kind: 1, role, body: Bytes::from_static(b"body") }, &mut out);
@@ -418,10 +416,10 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
             AppendCall { has_majority: true, now: ClusterTime(2_500), request: appends, stored: None }
                 .encode(),
         ),
-        ("append success", answer(AppendEntriesResponse::Success)),
-        ("append partial success", answer(AppendEntriesResponse::PartialSuccess(log_id(8)))),
-        ("append conflict", answer(AppendEntriesResponse::Conflict)),
-        ("append higher vote", answer(AppendEntriesResponse::HigherVote(VoteOf::<R>::new(4, 2)))),
+        ("append success", answer(AppendReply::Success)),
+        ("append partial success", answer(AppendReply::PartialSuccess(log_id(8)))),
+        ("append conflict", answer(AppendReply::Conflict)),
+        ("append higher vote", answer(AppendReply::HigherVote(VoteOf::<R>::new(4, 2)))),
         ("vote", round_trip(&asks)),
         ("vote answer", round_trip(&Ok::<_, String>(votes))),
         ("transfer", round_trip(&TransferLeaderRequest::<Types<R>>::new(vote, 2, log_id(9)))),

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
 use holdfast_core::{Op, StorageId};
+use openraft_rt::Instant as _;
 use tokio::sync::{Semaphore, broadcast, mpsc};
 
 use crate::apply::claims::Claims;
@@ -153,6 +154,7 @@ async fn start_raft<R: Runtime>(
         Network::new(parts.transport.clone(), slot.clone(), metrics.clone(), effects.pacing.clone());
     let config = config(node.timing).map_err(OpenError::Refused)?;
     let log_store = LogStore::new(parts.folder.log.clone(), metrics.clone(), node.id, effects.pacing.clone());
+    let flushes = log_store.flushes.clone();
     let raft = Raft::<R>::new(node.id, config, network, log_store, machine.clone()).await.map_err(damaged)?;
     // The Raft core publishes the membership before it answers its first call. Until then the node would see no other
     // members, and would vote without asking any of them whether its data directory is current.
@@ -160,7 +162,16 @@ async fn start_raft<R: Runtime>(
     let leadership =
         Arc::new(Leadership::new(node.id, node.timing, metrics.clone(), raft.clone(), node.wall_clock));
     slot.get_or_init(|| Arc::downgrade(&leadership));
-    Ok(Consensus { id: node.id, raft, machine, snapshots, leadership })
+    Ok(Consensus {
+        id: node.id,
+        raft,
+        machine,
+        snapshots,
+        leadership,
+        flushes,
+        role_changes: Watched::default(),
+        lease_ended: Mutex::new(R::Instant::now()),
+    })
 }
 
 /// Gives each component the ones that it uses.
@@ -312,6 +323,7 @@ fn start_tasks<R: Runtime>(
 ) {
     let Components { tasks, node, storage, consensus, effects, proposals, clock, bootstrap, .. } =
         &**components;
+    tasks.start_finite("roles", watch_raft(node.clone(), consensus.clone()));
     tasks.start("leadership", clock.clone().follow_elections());
     tasks.start("heartbeats", heartbeats::run(node.clone(), consensus.clone()));
     tasks.start("ticks", clock.clone().tick());
@@ -341,4 +353,9 @@ fn start_tasks<R: Runtime>(
     tasks.start("boots", bootstrap.clone().sync_boots());
     tasks.start_finite("version", components.members.clone().raise_version());
     tasks.start_finite("elections", components.election.clone().run(parts.lost_peers));
+}
+
+/// Stops the node when the Raft core stops.
+async fn watch_raft<R: Runtime>(node: Arc<LocalNode>, consensus: Arc<Consensus<R>>) {
+    node.fail(consensus.publish_role_changes().await);
 }
