@@ -21,7 +21,7 @@ jobs:
           - name: lints
             stages: format scripts lints
           - name: rust
-            stages: build tests doctests upgrade chaos
+            stages: build tests threads doctests upgrade chaos
           - name: simulation
             stages: simulation planted
           - name: clients

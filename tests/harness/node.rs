@@ -132,9 +132,20 @@ impl Node {
     /// # Panics
     /// If it cannot be started, or runs already.
     pub fn start_with(&self, program: &Path) {
+        self.spawn(&mut Command::new(program));
+    }
+
+    /// Starts it with one more environment variable.
+    ///
+    /// # Panics
+    /// If it cannot be started, or runs already.
+    pub fn start_with_variable(&self, name: &str, value: &str) {
+        self.spawn(Command::new(holdfast()).env(name, value));
+    }
+
+    fn spawn(&self, command: &mut Command) {
         let mut child = self.child();
         assert!(child.is_none(), "node {} runs already", self.id);
-        let mut command = Command::new(program);
         command.arg("serve");
         command.args(["--node-id", &self.id.to_string()]);
         command.args(["--listen", &self.addresses.client.to_string()]);

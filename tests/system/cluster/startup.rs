@@ -115,3 +115,16 @@ async fn a_node_recovers_from_running_out_of_file_descriptors() {
     .await;
     assert!(starved.is_running());
 }
+
+#[tokio::test]
+async fn a_node_has_as_many_worker_threads_as_the_environment_says() {
+    let cluster = Setup::nodes(1).make();
+    let node = cluster.node(1);
+    node.start_with_variable("TOKIO_WORKER_THREADS", "0");
+    assert_eq!(node.exited(PATIENCE).await.code(), Some(64));
+    assert!(node.log().contains("give 1 to 1024"), "{}", node.log());
+
+    node.start_with_variable("TOKIO_WORKER_THREADS", "5");
+    node.ready(PATIENCE).await;
+    node.wait_for_log("starting with 5 worker threads").await;
+}

@@ -8,6 +8,9 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::output::exit::Failure;
 
+const WORKERS_VARIABLE: &str = "TOKIO_WORKER_THREADS";
+const WORKERS_MAX: usize = 1_024;
+
 /// Everything on this thread.
 pub(crate) fn single_threaded() -> Result<Runtime, Failure> {
     start(&mut Builder::new_current_thread())
@@ -36,14 +39,25 @@ impl Drop for ClientRuntime {
     }
 }
 
-/// For nodes: half of the cores.
+/// For nodes: as many worker threads as `TOKIO_WORKER_THREADS` says, or else half of the cores.
 ///
 /// The disk and the network need the other half. Under light load a second thread only adds wake-ups
 /// (docs/decisions/0019-speed.md).
 pub(crate) fn multi_threaded() -> Result<Runtime, Failure> {
     let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
-    let threads = (cores / 2).max(1);
+    let setting = std::env::var_os(WORKERS_VARIABLE).unwrap_or_default();
+    let threads = match setting.to_string_lossy().trim() {
+        "" => (cores / 2).max(1),
+        text => parse_workers(text)?,
+    };
     start(Builder::new_multi_thread().worker_threads(threads))
+}
+
+fn parse_workers(text: &str) -> Result<usize, Failure> {
+    let threads = text.parse().ok().filter(|threads| (1..=WORKERS_MAX).contains(threads));
+    threads.ok_or_else(|| {
+        Failure::usage(format!("{WORKERS_VARIABLE} is {text:?}: give 1 to {WORKERS_MAX}, or unset it"))
+    })
 }
 
 fn start(builder: &mut Builder) -> Result<Runtime, Failure> {

@@ -29,7 +29,9 @@ pub(crate) fn run(args: ServeArgs, log: LogArgs) -> Result<(), Failure> {
 }
 
 fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
-    runtime::multi_threaded()?.block_on(async {
+    let runtime = runtime::multi_threaded()?;
+    tracing::info!("starting with {} worker threads", runtime.metrics().num_workers());
+    runtime.block_on(async {
         let stop = StopSignals::new()?;
         signals::handle_others(config.tls.as_ref().map(|tls| tls.certificates()))?;
         let manager = ServiceManager::of_this_process();
