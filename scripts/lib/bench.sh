@@ -20,7 +20,7 @@ fail() {
 
 build() {
   say 'building'
-  cargo build --quiet --profile dist --locked --no-default-features -p bench-peers -p holdfast
+  cargo build --quiet --profile dist --locked -p bench-peers -p holdfast
 }
 
 generator() { "${BENCH_GENERATOR:-$TARGET/dist/bench-peers}" "$@"; }

@@ -12,9 +12,19 @@ use_npm_tools() {
     # Several stages of scripts/test may get here at the same time.
     exec 9<.
     flock 9
-    [[ -x node_modules/.bin/tsc ]] && cat package.json package-lock.json | cmp --silent - node_modules/.installed-from && exit
+    are_npm_tools_current . && exit
     npm ci --include=dev --ignore-scripts --no-audit --no-fund || exit
     cat package.json package-lock.json >node_modules/.installed-from
   ) || return
   export PATH=$package/node_modules/.bin:$PATH
+}
+
+# Puts those tools into PATH only if they are up to date. Fetches nothing.
+use_installed_npm_tools() {
+  local package=$PWD/clients/typescript
+  if command -v node >/dev/null && are_npm_tools_current "$package"; then export PATH=$package/node_modules/.bin:$PATH; fi
+}
+
+are_npm_tools_current() {
+  [[ -x $1/node_modules/.bin/tsc ]] && cat "$1"/package{,-lock}.json | cmp --silent - "$1/node_modules/.installed-from"
 }

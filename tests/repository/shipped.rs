@@ -1,0 +1,35 @@
+//! What goes into the program and the Rust client that users build.
+
+use std::collections::BTreeSet;
+use std::process::Command;
+
+use crate::files;
+
+/// Each crate of a build with these options, as a line with its name, version and features.
+fn crates_of(options: &[&str]) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .args([
+            "tree",
+            "--frozen",
+            "--color=never",
+            "--prefix=none",
+            "--edges=normal,no-proc-macro",
+            "--format={p} [{f}]",
+        ])
+        .args(options)
+        .env("CARGO_RESOLVER_FEATURE_UNIFICATION", "selected")
+        .current_dir(files::root())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let lines = String::from_utf8(output.stdout).unwrap();
+    lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn the_program_has_no_test_features() {
+    let crates = crates_of(&["--package=holdfast"]).into_iter();
+    let findings: Vec<_> =
+        crates.filter(|line| line.contains("test-util") || line.contains("planted-bugs")).collect();
+    files::none(&findings, "crates with features for tests");
+}
