@@ -1,7 +1,7 @@
 # The base images are arguments, so that a mirror or a local image can replace them.
 # The classic builder and BuildKit both take this file.
-ARG RUNTIME_IMAGE=debian:bookworm-slim
-ARG BUILDER_IMAGE=rust:1.95-slim-bookworm
+ARG RUNTIME_IMAGE=debian:trixie-slim
+ARG BUILDER_IMAGE=rust:1.95-slim-trixie
 
 # The final image without its copied files. It comes first, so that `--target runtime-base` builds nothing else.
 FROM ${RUNTIME_IMAGE} AS runtime-base
@@ -30,3 +30,4 @@ FROM runtime-base AS runtime
 # The public CAs, for the keys of token issuers. The slim image has none.
 COPY --from=builder /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=builder /holdfast /usr/local/bin/holdfast
+COPY LICENSE THIRD-PARTY-NOTICES /usr/share/doc/holdfast/

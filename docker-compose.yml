@@ -43,8 +43,8 @@ services:
     build:
       context: .
       args:
-        RUNTIME_IMAGE: ${HOLDFAST_RUNTIME_IMAGE:-debian:bookworm-slim}
-        BUILDER_IMAGE: ${HOLDFAST_BUILDER_IMAGE:-rust:1.95-slim-bookworm}
+        RUNTIME_IMAGE: ${HOLDFAST_RUNTIME_IMAGE:-debian:trixie-slim}
+        BUILDER_IMAGE: ${HOLDFAST_BUILDER_IMAGE:-rust:1.95-slim-trixie}
         CARGO_PROFILE: ${HOLDFAST_CARGO_PROFILE:-release}
     entrypoint: [/bin/sh, /scripts/make-certs]
     environment:

@@ -19,7 +19,7 @@ jobs:
       matrix:
         include:
           - name: lints
-            stages: format scripts lints
+            stages: format scripts licences lints
           - name: rust
             stages: build tests threads doctests upgrade chaos
           - name: simulation
@@ -27,7 +27,7 @@ jobs:
           - name: clients
             stages: python typescript go java redis
           - name: deployments
-            stages: openapi helm manifests services
+            stages: openapi helm manifests services archives dockerfile
     steps:
       - uses: actions/checkout@v5
         with:

@@ -5,11 +5,11 @@
 # shellcheck source=scripts/lib/debian.sh
 source scripts/lib/debian.sh
 
+DEBIAN_RELEASE=$(sed -n 's/^ARG RUNTIME_IMAGE=debian:\(.*\)-slim$/\1/p' Dockerfile)
 # The base images, and the packages that each adds to a minimal Debian.
 declare -A ROOTFS_PACKAGES=([runtime]='' [builder]='ca-certificates,g++,libc6-dev' [service]='adduser,systemd,systemd-sysv')
 # The stand-ins for the Dockerfile's slim images have few files. Some storage drivers compare all of them at each build step.
-SLIM=(--variant=essential --hook-dir=/usr/share/mmdebstrap/hooks/merged-usr
-  --dpkgopt='path-exclude=/usr/share/'{doc,info,lintian,locale,man}'/*')
+SLIM=(--variant=essential --dpkgopt='path-exclude=/usr/share/'{doc,info,lintian,locale,man}'/*')
 
 # Runs a command whose output matters only when it fails.
 quietly() {
@@ -27,7 +27,7 @@ as_root() {
 debian_rootfs() {
   local name=$1 packages=${ROOTFS_PACKAGES[$1]} cache=${XDG_CACHE_HOME:-$HOME/.cache}/holdfast options=("${SLIM[@]}")
   [[ $name != service ]] || options=(--variant=minbase)
-  ROOTFS=$cache/bookworm-$(dpkg --print-architecture)-$name${packages:+-$packages}.tar
+  ROOTFS=$cache/$DEBIAN_RELEASE-$(dpkg --print-architecture)-$name${packages:+-$packages}.tar
   if [[ -s $ROOTFS ]]; then
     say "base image: using $ROOTFS"
     return
@@ -37,7 +37,7 @@ debian_rootfs() {
   # On another system than Debian, mmdebstrap chooses the mirror.
   local mirror
   mirror=$(debian_mirror 2>/dev/null) || true
-  quietly as_root mmdebstrap "${options[@]}" ${packages:+"--include=$packages"} bookworm "$WORK/rootfs.tar" \
+  quietly as_root mmdebstrap "${options[@]}" ${packages:+"--include=$packages"} "$DEBIAN_RELEASE" "$WORK/rootfs.tar" \
     ${mirror:+"$mirror"} </dev/null
   # The rename keeps an interrupted run from leaving a partial tarball in the cache.
   as_root cat "$WORK/rootfs.tar" >"$ROOTFS.$$"
@@ -55,6 +55,8 @@ import_runtime_base() {
 # Lists what cargo has compiled of the program's third-party dependencies. ARTIFACTS has the JSON messages of a `dev` build.
 compiled_dependencies() {
   local artifacts=$1 packages
+  # Macros that were built on another system may not load in the image.
+  grep -qsxE "VERSION_CODENAME=(bookworm|$DEBIAN_RELEASE)" /etc/os-release || return 0
   packages=$(cargo tree --quiet --locked --package holdfast --edges normal,build --prefix none | cut -d ' ' -f 1)
   jq --raw-output --arg packages "$packages" '
     ($packages | split("\n")) as $packages
@@ -80,8 +82,7 @@ import_builder_base() {
   as_root cp -a "$sysroot/bin/cargo" "$sysroot/bin/rustc" "$root/usr/local/bin/"
   as_root cp -a "$sysroot/lib" "$root/usr/local/"
   as_root cp -a "$cargo_home/registry/index" "$cargo_home/registry/cache" "$root$cargo_home/registry/"
-  # Macros that were built on another system may not load in the image.
-  if [[ -n $artifacts ]] && grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
+  if [[ -n $artifacts ]]; then
     compiled_dependencies "$artifacts"
   fi | cut -c 2- >"$WORK/compiled"
   # The Docker tests have few locks, so optimising the rules would only cost build time.
@@ -96,7 +97,7 @@ import_builder_base() {
 }
 
 # Builds IMAGE from the Dockerfile's stage `runtime-base` and PROGRAM.
-# The Dockerfile's own last stage adds only the public CAs to that. tests/deploy/compose builds all stages.
+# The Dockerfile's own last stage adds only the public CAs and the licences to that. tests/deploy/compose builds all stages.
 build_image_around() {
   local image=$1 runtime_base=$2 program=$3
   say "image: the Dockerfile's runtime stage around $program"

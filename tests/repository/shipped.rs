@@ -1,6 +1,7 @@
 //! What goes into the program and the Rust client that users build.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::Command;
 
 use crate::files;
@@ -26,10 +27,22 @@ fn crates_of(options: &[&str]) -> BTreeSet<String> {
     lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
+fn names_of(options: &[&str]) -> Vec<String> {
+    crates_of(options).iter().map(|line| line.split(' ').next().unwrap().to_owned()).collect()
+}
+
 #[test]
 fn the_program_has_no_test_features() {
     let crates = crates_of(&["--package=holdfast"]).into_iter();
     let findings: Vec<_> =
         crates.filter(|line| line.contains("test-util") || line.contains("planted-bugs")).collect();
     files::none(&findings, "crates with features for tests");
+}
+
+#[test]
+fn the_notices_name_every_crate_of_the_program() {
+    let notices = files::text(Path::new("THIRD-PARTY-NOTICES"));
+    let mut names = names_of(&["--package=holdfast"]);
+    names.retain(|name| !name.starts_with("holdfast") && !notices.contains(&format!("\n{name} (")));
+    files::none(&names, "crates without a notice: run scripts/generate-notices");
 }

@@ -48,6 +48,8 @@ class Image:
             case "COPY" if argument.startswith("--from=builder /etc/"):
                 _, source, target = argument.split()
                 run("install", "-D", "--mode=644", source, f"{self.root}{target}")
+            case "COPY" if argument.endswith(" /usr/share/doc/holdfast/"):
+                pass  # No service reads them, and tests/deploy/dockerfile looks for them.
             case "ENV":
                 self.environment.update(pair.split("=", 1) for pair in shlex.split(argument))
             case "USER":
