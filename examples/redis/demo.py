@@ -59,8 +59,8 @@ def main(holdfast: str, redis_server: str) -> int:
         pair.start(redis_server)
         at_redis, _ = play(pair)
     print("Holdfast with three nodes, the same program:", flush=True)
-    with HoldfastCluster() as cluster:
-        cluster.start(holdfast)
+    with HoldfastCluster(holdfast) as cluster:
+        cluster.start()
         at_holdfast, was_kept = play(cluster)
         was_passed_on = Worker("B", cluster).report() == HOLDS
     passed = (at_redis, at_holdfast) == (2, 1) and was_kept and was_passed_on

@@ -39,16 +39,16 @@ def report(workers: Workers) -> Findings:
 
 def main(holdfast: str, redis_server: str) -> int:
     print("Only the address changes:", flush=True)
-    with SingleRedis() as old, HoldfastCluster() as cluster:
+    with SingleRedis() as old, HoldfastCluster(holdfast) as cluster:
         old.start(redis_server)
-        cluster.start(holdfast)
+        cluster.start()
         with Workers(RedisPyLock, [old.address] * WORKERS) as workers:
             deploy(workers, cluster)
         careless = report(workers)
     print("The nodes have --redis-upstream:", flush=True)
-    with SingleRedis() as old, HoldfastCluster() as cluster:
+    with SingleRedis() as old, HoldfastCluster(holdfast, f"--redis-upstream=redis://{old.address}") as cluster:
         old.start(redis_server)
-        cluster.start(holdfast, f"--redis-upstream=redis://{old.address}")
+        cluster.start()
         with Workers(RedisPyLock, [old.address] * WORKERS) as workers:
             deploy(workers, cluster)
             for line in ("redis status", "redis take-over --match 'lock:*'", "redis hand-back"):

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from scene_clients import Clients, in_background
-from servers import Address, Servers, eventually, free_addresses
+from servers import Address, HoldfastCluster, free_addresses
 
 # Where the first message of a peer connection has the id of its sender: see docs/internals/peer-protocol.md.
 SENDER_ID = slice(45, 53)
@@ -47,30 +47,16 @@ class Network:
             sink.shutdown(socket.SHUT_RDWR)
 
 
-class Cluster(Servers):
-    """Three nodes with a small key space."""
+class Cluster(HoldfastCluster):
+    """Three nodes with a small key space, which reach each other through relays."""
 
-    def start(self, program: str) -> None:
-        addresses = free_addresses(12)
-        clients, peers, relays, self.ports = (addresses[first::4] for first in range(4))
-        self.urls = [f"http://{client}" for client in clients]
+    def __init__(self, program: str) -> None:
+        super().__init__(program, "--redis-max-memory=1MiB", "--heartbeat-interval=250ms", "--election-timeout=4s")
+        self.urls = [f"http://{address}" for address in self.http]
+        self.members = free_addresses(3)
         self.network = Network()
-        for index, port in enumerate(self.ports):
-            in_background(self.network.relay, index + 1, socket.create_server(relays[index]), peers[index])
-            options = {
-                "node-id": index + 1,
-                "data-dir": f"data-{index + 1}",
-                "initial-cluster": ",".join(f"{node}={relay}" for node, relay in enumerate(relays, 1)),
-                "listen": clients[index],
-                "peer-listen": peers[index],
-                "redis-listen": port,
-                "redis-max-memory": "1MiB",
-                "heartbeat-interval": "250ms",
-                "election-timeout": "4s",
-            }
-            arguments = [f"--{name}={value}" for name, value in options.items()]
-            self.nodes[port] = self.spawn(f"node-{index + 1}", program, "serve", *arguments)
-        eventually("all nodes", lambda: all(port.ask("SET", "ready", "yes", "PX", 1) for port in self.ports))
+        for index, relay in enumerate(self.members):
+            in_background(self.network.relay, index + 1, socket.create_server(relay), self.peers[index])
 
 
 def play(cluster: Cluster) -> None:
@@ -102,8 +88,8 @@ def wait_for_enter(prompt: str) -> None:
 def main() -> None:
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)
-    with suppress(KeyboardInterrupt), Cluster() as cluster:
-        cluster.start(sys.argv[1])
+    with suppress(KeyboardInterrupt), Cluster(sys.argv[1]) as cluster:
+        cluster.start()
         play(cluster)
 
 

@@ -4,15 +4,14 @@ import shutil
 import signal
 
 from folders import HERE
-from servers import MASTER, RedisWithReplica, Servers, eventually, find_redis, free_addresses
+from servers import MASTER, HoldfastCluster, RedisWithReplica, Servers, eventually, find_redis, free_addresses
 
 
 class Machines(Servers):
     """A machine goes by the address of its Redis port."""
 
-    def __init__(self, addresses):
-        super().__init__()
-        self.ports, self.sentinels, self.balancer = addresses[:3], addresses[3:6], addresses[6]
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
         self.processes = {}
 
     def addresses(self, route, first):
@@ -39,34 +38,20 @@ class Machines(Servers):
         self.signal(machine, signal.SIGSTOP)
 
 
-class Holdfast(Machines):
-    def __init__(self, program, *arguments):
-        addresses = free_addresses(16)
-        super().__init__(addresses)
-        self.command = [program, "serve", *arguments]
-        self.http, self.peers, self.relays = addresses[7:10], addresses[10:13], addresses[13:]
+class Holdfast(Machines, HoldfastCluster):
+    def __init__(self, program, *flags):
+        super().__init__(program, *flags)
+        self.balancer, *self.members = free_addresses(4)
 
     def start(self):
-        for machine in self.ports:
-            self.start_node(machine)
-        eventually("all nodes", lambda: all(port.ask("SET", "ready", "yes", "PX", 1) for port in self.ports))
+        super().start()
         self.start_balancer()
 
     def start_node(self, machine):
+        super().start_node(machine)
         index = self.ports.index(machine)
-        options = {
-            "node-id": index + 1,
-            "data-dir": f"data-{machine.port}",
-            "initial-cluster": ",".join(f"{number}={relay}" for number, relay in enumerate(self.relays, 1)),
-            "listen": self.http[index],
-            "peer-listen": self.peers[index],
-            "redis-listen": machine,
-            "sentinel-listen": self.sentinels[index],
-        }
-        arguments = [f"--{name}={value}" for name, value in options.items()]
-        self.nodes[machine] = self.spawn(f"node-{index + 1}", *self.command, *arguments)
         # The other nodes reach it through a relay, so that it can be cut off from them alone.
-        lines = f"listen relay\n bind {self.relays[index]}\n retries 0\n server node {self.peers[index]}\n"
+        lines = f"listen relay\n bind {self.members[index]}\n retries 0\n server node {self.peers[index]}\n"
         self.processes[machine] = [self.nodes[machine], self.haproxy(f"relay-{index + 1}", lines)]
 
     def start_balancer(self):
@@ -110,7 +95,10 @@ class Redis(Machines, RedisWithReplica):
     """A master and two replicas. Their Sentinels suspect it after 1 s, and not after the default of 30 s."""
 
     def __init__(self):
-        super().__init__(free_addresses(7))
+        super().__init__()
+        addresses = free_addresses(6)
+        self.ports = addresses[:3]
+        self.sentinels = addresses[3:]
 
     def start(self):
         program, master = find_redis(), self.ports[0]

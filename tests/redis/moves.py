@@ -41,9 +41,6 @@ class Move(Holdfast):
                 process.wait()
             self.start_node(machine)
 
-    def wait_until_served(self):
-        eventually("all nodes", lambda: all(port.ask("EXISTS", "ready") == 0 for port in self.ports))
-
     def client(self, address, **options):
         """It repeats nothing, so a test sees each error and each closed connection."""
         options = {"protocol": 2, "retry": None, "socket_timeout": 60, "single_connection_client": True} | options

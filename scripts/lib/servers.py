@@ -1,4 +1,4 @@
-"""Redis with a replica, and a Holdfast cluster, as processes of this machine. Both have Sentinel ports."""
+"""Runs Redis servers and Holdfast nodes as processes of this machine, for the demos and for tests/redis."""
 
 import os
 import random
@@ -150,22 +150,34 @@ class RedisWithReplica(Servers):
 
 
 class HoldfastCluster(Servers):
-    """Three nodes."""
+    """Three nodes. Each goes by the address of its Redis port."""
 
-    def start(self, program: str, *flags: str) -> None:
+    def __init__(self, program: str, *flags: str) -> None:
+        super().__init__()
+        self.command = [program, "serve", *flags]
         addresses = free_addresses(12)
-        self.http, peers, ports, self.sentinels = (addresses[first::4] for first in range(4))
-        members = ",".join(f"{number}={peer}" for number, peer in enumerate(peers, 1))
-        for index, port in enumerate(ports):
-            options = {
-                "node-id": index + 1,
-                "data-dir": f"data-{index + 1}",
-                "initial-cluster": members,
-                "listen": self.http[index],
-                "peer-listen": peers[index],
-                "redis-listen": port,
-                "sentinel-listen": self.sentinels[index],
-            }
-            arguments = [f"--{name}={value}" for name, value in options.items()]
-            self.nodes[port] = self.spawn(f"node-{index + 1}", program, "serve", *arguments, *flags)
-        eventually("all nodes", lambda: all(port.ask("EXISTS", "ready") == 0 for port in ports))
+        self.http, self.peers, self.ports, self.sentinels = (addresses[first::4] for first in range(4))
+        # Where the other nodes reach each one. A subclass may put relays there.
+        self.members = self.peers
+
+    def start(self) -> None:
+        for port in self.ports:
+            self.start_node(port)
+        self.wait_until_served()
+
+    def start_node(self, port: Address) -> None:
+        index = self.ports.index(port)
+        options = {
+            "node-id": index + 1,
+            "data-dir": f"data-{port.port}",
+            "initial-cluster": ",".join(f"{number}={member}" for number, member in enumerate(self.members, 1)),
+            "listen": self.http[index],
+            "peer-listen": self.peers[index],
+            "redis-listen": port,
+            "sentinel-listen": self.sentinels[index],
+        }
+        arguments = [f"--{name}={value}" for name, value in options.items()]
+        self.nodes[port] = self.spawn(f"node-{index + 1}", *self.command, *arguments)
+
+    def wait_until_served(self) -> None:
+        eventually("all nodes", lambda: all(port.ask("EXISTS", "ready") == 0 for port in self.ports))
