@@ -73,3 +73,10 @@ fn no_folders_import_each_other() {
     }
     files::none(&findings, "folders that import each other");
 }
+
+#[test]
+fn no_views_of_the_core_import_each_other() {
+    let cycles = cycles(&imports::of_crate("holdfast-core"));
+    let of_views = cycles.iter().filter(|cycle| cycle.iter().any(|file| file.starts_with("views/")));
+    files::none(&of_views.map(|cycle| cycle.join(", ")).collect::<Vec<_>>(), "views that import each other");
+}

@@ -2,6 +2,7 @@
 
 pub(crate) mod access;
 pub(crate) mod caller;
+pub(crate) mod host;
 pub(crate) mod ids;
 pub(crate) mod lock_list;
 pub(crate) mod owner;

@@ -10,6 +10,7 @@ pub(crate) mod keys;
 pub(crate) mod locks;
 pub(crate) mod options;
 pub(crate) mod progress;
+pub(crate) mod redis_waiters;
 pub(crate) mod scan;
 pub(crate) mod sessions;
 pub(crate) mod survey;

@@ -1,7 +1,7 @@
 //! Which locks a scan is about.
 
+use crate::values::host::covers_owner;
 use crate::values::owner::Owner;
-use crate::views::hosts::covers_owner;
 
 /// A contiguous range of lock names.
 #[derive(Clone, Debug, PartialEq, Eq)]

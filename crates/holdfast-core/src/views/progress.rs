@@ -1,13 +1,9 @@
 //! How long a lock has been wanted without being granted to anybody.
 
-use std::collections::BTreeMap;
-
-use serde::{Deserialize, Serialize};
-
-use crate::values::owner::Owner;
 use crate::values::text::LockName;
 use crate::views::contention::{Demand, RECENT_REFUSAL_MS};
 use crate::views::filter::{Criteria, Filter, NameRange};
+use crate::views::redis_waiters::WaitMethod;
 use crate::views::scan::{Entry, LockScan};
 
 /// A lock with a waiter is stuck after this time without progress.
@@ -16,31 +12,6 @@ const STUCK_WITH_WAITERS_MS: u64 = 10_000;
 const STUCK_WITH_REFUSALS_MS: u64 = 60_000;
 /// How many of the latest events are searched for the release of a lock that is between two holders.
 const EVENTS_SEARCHED: usize = 256;
-
-/// The clients that wait at the Redis ports, the longest wait of each lock first. They are no part of the table.
-pub type RedisWaiters = BTreeMap<LockName, Vec<RedisWaiter>>;
-
-/// A client of the Redis port that waits for a lock. It has no place in the queue.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RedisWaiter {
-    /// Public label.
-    pub owner: Owner,
-    /// How it waits.
-    pub method: WaitMethod,
-    /// For how long it has waited.
-    pub waiting_ms: u64,
-}
-
-/// How a Redis client waits. The order of the variants is the encoding.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum WaitMethod {
-    /// It repeats its take.
-    Polling,
-    /// It waits in a blocking pop.
-    Blocked,
-    /// It waits for a message.
-    Subscribed,
-}
 
 /// The worst cases among some locks. The candidates of an election whose leader renews do not count.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

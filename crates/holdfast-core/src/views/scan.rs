@@ -23,7 +23,7 @@ use crate::values::owner::Owner;
 use crate::values::text::LockName;
 use crate::views::filter::{Filter, NameRange};
 use crate::views::keys::PlainKey;
-use crate::views::progress::{RedisWaiter, RedisWaiters};
+use crate::views::redis_waiters::{RedisWaiter, RedisWaiters};
 
 /// A TTL that is set this soon after a take belongs to the take, as with `SETNX` and `EXPIRE`.
 const FIRST_TTL_WITHIN_MS: u64 = 1_000;
