@@ -20,6 +20,10 @@ const REPLICA: [&str; 11] = [
     "runtime",
 ];
 
+/// The layers of `redis` in `holdfast-service`, from the top.
+const REDIS: [&str; 9] =
+    ["upstream", "start", "cluster", "run", "waiters", "pubsub", "scripts", "connection", "errors"];
+
 fn crates() -> impl Iterator<Item = (String, Imports)> {
     let folders = std::fs::read_dir(files::root().join("crates")).unwrap();
     let names = folders.map(|folder| folder.unwrap().file_name().into_string().unwrap());
@@ -53,6 +57,22 @@ fn the_layers_of_the_replica_import_downwards() {
     let mut findings = Vec::new();
     for (from, imported) in imports::of_crate("holdfast-replica") {
         let upwards = imported.iter().filter(|to| depth(to) < depth(&from));
+        findings.extend(upwards.map(|to| format!("{} imports {}", from.join("/"), to.join("/"))));
+    }
+    files::none(&findings, "imports from a higher layer");
+}
+
+#[test]
+fn the_layers_of_the_redis_port_import_downwards() {
+    let depth = |file: &ModulePath| match &file[..] {
+        [top, layer, ..] if top == "redis" && layer != "state" => {
+            Some(REDIS.iter().position(|known| known == layer).expect("REDIS lists every layer"))
+        }
+        _ => None,
+    };
+    let mut findings = Vec::new();
+    for (from, imported) in imports::of_crate("holdfast-service") {
+        let upwards = imported.iter().filter(|to| depth(to).is_some() && depth(to) < depth(&from));
         findings.extend(upwards.map(|to| format!("{} imports {}", from.join("/"), to.join("/"))));
     }
     files::none(&findings, "imports from a higher layer");

@@ -2,48 +2,28 @@
 //!
 //! They answer with a [`Reply`](holdfast_redis::Reply), also for errors, because clients read the error's first word.
 
-mod admission;
-mod batch;
-mod blocking;
-mod caller;
-mod channels;
-mod crowd;
-mod delivery;
-mod drain;
+mod cluster;
+mod connection;
 mod errors;
-mod job;
-mod key_listeners;
-mod liveness;
-mod mailbox;
-mod maintenance;
-mod own_thread;
-mod peers;
 mod pubsub;
-mod schedule;
-mod script_cache;
+mod run;
 mod scripts;
-mod sentinel;
+mod start;
 mod state;
-mod step;
-mod takes;
-mod token_expiry;
-mod transaction;
-mod unread;
 pub mod upstream;
-mod usage;
 mod waiters;
 
 pub use holdfast_core::keys::KEY_BYTES_DEFAULT;
 
-pub use self::batch::BATCH_LEN_MAX;
-pub use self::caller::{RedisCaller, Request, owner_of};
-pub use self::channels::{Subscriber, Topic};
-pub use self::job::Answered;
-pub use self::key_listeners::Watches;
-pub use self::liveness::ClientLiveness;
-pub use self::peers::{MemberPort, RedisAddresses};
-pub use self::sentinel::{MASTER_NAMES, host_and_port};
+pub use self::cluster::peers::{MemberPort, RedisAddresses};
+pub use self::cluster::sentinel::{MASTER_NAMES, host_and_port};
+pub use self::connection::caller::{RedisCaller, Request, owner_of};
+pub use self::connection::liveness::ClientLiveness;
+pub use self::connection::unread::UnreadBytes;
+pub use self::pubsub::channels::{Subscriber, Topic};
+pub use self::run::batch::BATCH_LEN_MAX;
+pub use self::run::job::Answered;
+pub use self::run::usage::KeySpaceUsage;
 pub use self::state::{RedisOptions, RedisService};
-pub use self::unread::UnreadBytes;
-pub use self::usage::KeySpaceUsage;
+pub use self::waiters::key_listeners::Watches;
 pub use crate::metrics::RedisMetrics;

@@ -9,12 +9,12 @@ use holdfast_lua::Engine;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::channels::{Channels, Message};
-use super::crowd::Crowds;
-use super::key_listeners::KeyListeners;
-use super::peers::{Peers, RedisAddresses};
-use super::script_cache::ScriptCache;
-use super::unread::UnreadBytes;
+use super::cluster::peers::{Peers, RedisAddresses};
+use super::connection::unread::UnreadBytes;
+use super::pubsub::channels::{Channels, Message};
+use super::run::crowd::Crowds;
+use super::scripts::cache::ScriptCache;
+use super::waiters::key_listeners::KeyListeners;
 use crate::metrics::RedisMetrics;
 use crate::service::Service;
 

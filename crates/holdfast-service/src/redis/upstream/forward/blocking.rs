@@ -13,9 +13,9 @@ use super::gate::{Pass, not_done, unknown_outcome};
 use super::router::Router;
 use super::trial::Tried;
 use crate::operation::Operation;
-use crate::redis::caller::{RedisCaller, Request};
+use crate::redis::connection::caller::{RedisCaller, Request};
+use crate::redis::connection::liveness::ClientLiveness;
 use crate::redis::errors::{reply_of, within};
-use crate::redis::liveness::ClientLiveness;
 use crate::redis::upstream::node::Counted;
 
 /// The commands that can block at the upstream, and that the port lacks.

@@ -7,7 +7,7 @@ use holdfast_redis::{ErrorKind, Reply};
 use holdfast_replica::requests::{COMMIT_TIME_MIN, Consistency};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::redis::caller::RedisCaller;
+use crate::redis::connection::caller::RedisCaller;
 use crate::redis::errors::{reply_of, within};
 use crate::redis::upstream::node::{Counted, Upstream};
 

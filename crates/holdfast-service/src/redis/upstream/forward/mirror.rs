@@ -10,7 +10,7 @@ use holdfast_core::upstream::{Phase, Stage};
 use holdfast_redis::{ErrorKind, Protocol, REPLY_BYTES_MAX, Reply};
 use holdfast_replica::requests::Consistency;
 
-use crate::redis::channels::{Subscriber, Topic};
+use crate::redis::pubsub::channels::{Subscriber, Topic};
 use crate::redis::upstream::node::{Counted, Upstream};
 use crate::redis::upstream::server::{Fault, Link, command};
 

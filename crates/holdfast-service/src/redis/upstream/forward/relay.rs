@@ -10,9 +10,9 @@ use super::gate::{Pass, not_done, unknown_outcome};
 use super::router::Router;
 use super::trial::Tried;
 use crate::operation::Operation;
-use crate::redis::caller::{RedisCaller, Request};
+use crate::redis::connection::caller::{RedisCaller, Request};
+use crate::redis::connection::liveness::ClientLiveness;
 use crate::redis::errors::within;
-use crate::redis::liveness::ClientLiveness;
 use crate::redis::upstream::server::{Command, Fault, Link, command, digests_command, parse_digests};
 
 /// Beyond so many bytes, a batch reads its replies in its turn, like a heavy job.

@@ -8,12 +8,12 @@ use tokio::time::Instant;
 
 use super::relay::OpenLink;
 use super::trial::empty_draft;
-use crate::redis::caller::{RedisCaller, Request};
-use crate::redis::job::Answered;
-use crate::redis::key_listeners::Watches;
-use crate::redis::liveness::ClientLiveness;
+use crate::redis::connection::caller::{RedisCaller, Request};
+use crate::redis::connection::liveness::ClientLiveness;
+use crate::redis::run::job::Answered;
 use crate::redis::state::RedisService;
 use crate::redis::upstream::node::Upstream;
+use crate::redis::waiters::key_listeners::Watches;
 
 /// The way of one connection to the store that answers. Both ways check the caller.
 pub struct Router<'a> {

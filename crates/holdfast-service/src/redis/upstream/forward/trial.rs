@@ -19,9 +19,9 @@ use super::gate::not_done;
 use super::router::Router;
 use super::script_text;
 use crate::checks::CommandCheck;
-use crate::redis::caller::Request;
+use crate::redis::connection::caller::Request;
+use crate::redis::connection::liveness::ClientLiveness;
 use crate::redis::errors::{client_gone, reply_of};
-use crate::redis::liveness::ClientLiveness;
 use crate::redis::upstream::node::Upstream;
 use crate::redis::upstream::server::{Command, Link, command};
 

@@ -15,7 +15,7 @@ use tokio_rustls::TlsConnector;
 
 use super::link::{Fault, Identity, Link, Stream, TIMEOUT, command};
 use super::patterns::OWN_PREFIX;
-use crate::redis::sentinel::host_and_port;
+use crate::redis::cluster::sentinel::host_and_port;
 
 /// How a node reaches the old Redis. The files are read for each connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

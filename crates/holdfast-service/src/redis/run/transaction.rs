@@ -8,14 +8,14 @@ use holdfast_core::keys::{Draft, Key};
 use holdfast_redis::{Access, Reply};
 use holdfast_replica::requests::KeyCall;
 
-use super::caller::{RedisCaller, Request};
-use super::errors::{error_of, reply_of, within};
 use super::job::{Answered, Grouping, Job, is_own_take};
-use super::key_listeners::{WATCHES_MAX, Watches};
-use super::liveness::ClientLiveness;
-use super::state::RedisService;
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
+use crate::redis::connection::caller::{RedisCaller, Request};
+use crate::redis::connection::liveness::ClientLiveness;
+use crate::redis::errors::{error_of, reply_of, within};
+use crate::redis::state::RedisService;
+use crate::redis::waiters::key_listeners::{WATCHES_MAX, Watches};
 
 impl RedisService {
     /// Notes the state of these keys, for the next transaction. After an error, call [`Watches::fail`].

@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
 /// Polls `work` on a thread of its own. If this future is dropped, the work ends when it next waits.
-pub(super) async fn on_own_thread<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
+pub(crate) async fn on_own_thread<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> T {
     let (_awaited, abandoned) = oneshot::channel::<()>();
     let until_abandoned = async move {
         tokio::select! {

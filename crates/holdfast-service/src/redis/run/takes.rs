@@ -8,9 +8,9 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::keys::{Checkpoint, Draft, Found, Key, Value};
 use holdfast_redis::Reply;
 
-use super::caller::RedisCaller;
-use super::state::{RedisService, is_warning_due};
 use super::step::Step;
+use crate::redis::connection::caller::RedisCaller;
+use crate::redis::state::{RedisService, is_warning_due};
 use crate::redis_clients::{Blocker, RefusedTake};
 
 /// A value of this length is taken for a random token.
@@ -20,21 +20,21 @@ const REDLOCK_WINDOW_MS: u64 = 1_000;
 
 /// The takes of one run of a batch or a transaction.
 #[derive(Default)]
-pub(super) struct TakeCounts {
-    pub(super) granted: Vec<Key>,
+pub(crate) struct TakeCounts {
+    pub(crate) granted: Vec<Key>,
     refused: Vec<RefusedTake>,
     /// A key that was refused although it has just been taken with the same value, and the taker's connection.
     repeated: Option<(Key, u64)>,
 }
 
 impl TakeCounts {
-    pub(super) fn add_refused(&mut self, later: Self) {
+    pub(crate) fn add_refused(&mut self, later: Self) {
         self.refused.extend(later.refused);
         self.repeated = later.repeated.or(self.repeated.take());
     }
 
     /// Notes a command that has tried to take a lock and found it held.
-    pub(super) fn note_refused(
+    pub(crate) fn note_refused(
         &mut self,
         draft: &mut Draft,
         db: u8,
@@ -87,7 +87,7 @@ fn refused_take<'a>(step: &'a Step, reply: &Reply) -> Option<(&'a Bytes, &'a [By
 
 impl RedisService {
     /// Counts the takes of the run whose replies the client gets.
-    pub(super) fn count_takes(&self, takes: TakeCounts, caller: &RedisCaller) {
+    pub(crate) fn count_takes(&self, takes: TakeCounts, caller: &RedisCaller) {
         let count = |key: &Key, code| {
             self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).answered(code);
         };

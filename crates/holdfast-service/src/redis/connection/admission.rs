@@ -11,12 +11,12 @@ use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall};
 use tokio::time::Instant;
 
 use super::caller::{RedisCaller, Request};
-use super::errors::{NO_AUTH, reply_of, too_late, within};
-use super::state::{RedisService, is_warning_due};
 use crate::checks::CommandCheck;
 use crate::context::{Authorization, RequestContext};
 use crate::error::ServiceError;
 use crate::operation::{Operation, Scope};
+use crate::redis::errors::{NO_AUTH, reply_of, too_late, within};
+use crate::redis::state::{RedisService, is_warning_due};
 
 const WRONG_PASSWORD: &str = "invalid username-password pair or user is disabled.";
 
@@ -92,7 +92,7 @@ impl RedisService {
     }
 
     /// Audits the takes that were refused because another cluster owns their name.
-    pub(super) fn audit_foreign_takes(&self, caller: &RedisCaller, requests: &[Request], replies: &[Reply]) {
+    pub(crate) fn audit_foreign_takes(&self, caller: &RedisCaller, requests: &[Request], replies: &[Reply]) {
         for (request, reply) in requests.iter().zip(replies) {
             if reply.error_kind() == Some(ErrorKind::WrongCluster) {
                 let context = self.context(caller, request.command.name);
@@ -108,7 +108,7 @@ impl RedisService {
     }
 
     /// Checks the caller, and returns who its commands are counted under.
-    pub(super) async fn admit_as(
+    pub(crate) async fn admit_as(
         &self,
         caller: &RedisCaller,
         operation: Operation,
@@ -144,7 +144,7 @@ impl RedisService {
     }
 
     /// None if there is nothing to check.
-    pub(super) fn command_check(&self, caller: &RedisCaller, command: &str) -> Option<Arc<CommandCheck>> {
+    pub(crate) fn command_check(&self, caller: &RedisCaller, command: &str) -> Option<Arc<CommandCheck>> {
         let revision = self.service.access.active()?;
         Some(Arc::new(CommandCheck::new(self.context(caller, command), revision)))
     }

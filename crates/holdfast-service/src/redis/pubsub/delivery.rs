@@ -11,7 +11,7 @@ use holdfast_redis::Reply;
 use tokio::task::yield_now;
 
 use super::channels::{Channels, Message, Topic};
-use super::state::RedisService;
+use crate::redis::state::RedisService;
 
 /// After so much work, other tasks get their turn.
 const SLICE_WORK: u64 = 64_000;
@@ -20,7 +20,7 @@ const QUEUE_BYTES_MAX: usize = 4 << 20;
 const MISSED: &str = "ERR this node has missed messages. Subscribe again";
 
 impl RedisService {
-    pub(super) async fn deliver_messages(&self) -> Infallible {
+    pub(crate) async fn deliver_messages(&self) -> Infallible {
         let mut entries = self.messages.lock().await;
         let mut patterns = PatternQueue::default();
         let mut work = 0;

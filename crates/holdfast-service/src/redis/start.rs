@@ -14,11 +14,11 @@ use holdfast_replica::apply::KeyFeed;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 
-use super::channels::{Channels, Message};
-use super::key_listeners::KeyListeners;
-use super::peers::Peers;
-use super::script_cache::ScriptCache;
+use super::cluster::peers::Peers;
+use super::pubsub::channels::{Channels, Message};
+use super::scripts::cache::ScriptCache;
 use super::state::{Master, RedisOptions, RedisService};
+use super::waiters::key_listeners::KeyListeners;
 use crate::service::Service;
 
 /// How many applied entries with messages may wait for their delivery.

@@ -10,7 +10,7 @@ use holdfast_lua::{Script, sha1_hex};
 const SCRIPTS_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
-pub(super) struct ScriptCache(Mutex<Table>);
+pub(crate) struct ScriptCache(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
@@ -20,21 +20,21 @@ struct Table {
 }
 
 #[derive(Clone, Debug)]
-pub(super) enum Known {
+pub(crate) enum Known {
     /// A peer has sent it, and no client of this node has run it yet.
     Text(Bytes),
     Compiled(CachedScript),
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct CachedScript {
-    pub(super) script: Script,
+pub(crate) struct CachedScript {
+    pub(crate) script: Script,
     /// Whether the text has the words of a take. Only counters and warnings depend on this guess.
-    pub(super) may_take: bool,
+    pub(crate) may_take: bool,
 }
 
 impl Known {
-    pub(super) fn text(&self) -> &Bytes {
+    pub(crate) fn text(&self) -> &Bytes {
         match self {
             Self::Text(text) => text,
             Self::Compiled(cached) => cached.script.text(),
@@ -43,7 +43,7 @@ impl Known {
 }
 
 impl ScriptCache {
-    pub(super) fn get(&self, sha: &[u8]) -> Option<Known> {
+    pub(crate) fn get(&self, sha: &[u8]) -> Option<Known> {
         let table = &mut *self.table();
         let (known, used) = table.scripts.get_mut(sha)?;
         table.clock += 1;
@@ -51,20 +51,20 @@ impl ScriptCache {
         Some(known.clone())
     }
 
-    pub(super) fn add_text(&self, text: Bytes) {
+    pub(crate) fn add_text(&self, text: Bytes) {
         let sha = sha1_hex(&text);
         if self.get(sha.as_bytes()).is_none() {
             self.insert(&sha, Known::Text(text));
         }
     }
 
-    pub(super) fn add(&self, script: Script) -> CachedScript {
+    pub(crate) fn add(&self, script: Script) -> CachedScript {
         let cached = CachedScript { may_take: has_words_of_a_take(script.text()), script };
         self.insert(cached.script.sha(), Known::Compiled(cached.clone()));
         cached
     }
 
-    pub(super) fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.table().scripts.clear();
     }
 

@@ -33,15 +33,15 @@ pub enum Topic {
 }
 
 /// A published message.
-pub(super) struct Message {
+pub(crate) struct Message {
     /// That of the key space. A subscription gets only messages that are later than itself.
-    pub(super) revision: u64,
-    pub(super) channel: Bytes,
-    pub(super) payload: Bytes,
+    pub(crate) revision: u64,
+    pub(crate) channel: Bytes,
+    pub(crate) payload: Bytes,
 }
 
 impl Message {
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         MESSAGE_OVERHEAD_BYTES + self.channel.len() + self.payload.len()
     }
 
@@ -59,7 +59,7 @@ impl Message {
 }
 
 #[derive(Default)]
-pub(super) struct Channels {
+pub(crate) struct Channels {
     /// By topic and name.
     topics: Mutex<[BTreeMap<Bytes, Subscriptions>; 2]>,
     subscriptions: AtomicUsize,
@@ -86,15 +86,15 @@ pub struct Subscriber {
     mailbox: Arc<Mailbox>,
     names: [BTreeSet<Bytes>; 2],
     /// The channels on which it waits for a lock.
-    pub(super) sleeps: BTreeMap<Bytes, Sleeping>,
+    pub(crate) sleeps: BTreeMap<Bytes, Sleeping>,
     /// The subscriptions on which it waits for all locks of a registry.
-    pub(super) registries: [BTreeMap<Bytes, Arc<Registry>>; 2],
+    pub(crate) registries: [BTreeMap<Bytes, Arc<Registry>>; 2],
     /// The access policy under which its subscriptions were last checked.
-    pub(super) checked_revision: AtomicU64,
+    pub(crate) checked_revision: AtomicU64,
 }
 
 impl Channels {
-    pub(super) fn subscriber(self: &Arc<Self>) -> Subscriber {
+    pub(crate) fn subscriber(self: &Arc<Self>) -> Subscriber {
         Subscriber {
             channels: self.clone(),
             id: self.last_subscriber.fetch_add(1, Relaxed),
@@ -107,18 +107,18 @@ impl Channels {
         }
     }
 
-    pub(super) fn subscriptions(&self) -> usize {
+    pub(crate) fn subscriptions(&self) -> usize {
         self.subscriptions.load(Relaxed)
     }
 
     /// Delivers a message at once, whatever that costs.
-    pub(super) fn deliver(&self, message: &Message) {
+    pub(crate) fn deliver(&self, message: &Message) {
         self.deliver_to_channel(message);
         self.deliver_to_patterns(message, &mut None, u64::MAX);
     }
 
     /// Delivers the message to its registry's channel or pattern, and to no other.
-    pub(super) fn deliver_release(&self, ReleaseMessage { pattern, channel, payload }: ReleaseMessage) {
+    pub(crate) fn deliver_release(&self, ReleaseMessage { pattern, channel, payload }: ReleaseMessage) {
         let [channels, patterns] = &*self.topics();
         let subscriptions = match &pattern {
             Some(pattern) => patterns.get(pattern),
@@ -130,7 +130,7 @@ impl Channels {
     }
 
     /// Returns its work.
-    pub(super) fn deliver_to_channel(&self, message: &Message) -> u64 {
+    pub(crate) fn deliver_to_channel(&self, message: &Message) -> u64 {
         let [channels, _] = &*self.topics();
         work::READ
             + channels.get(&message.channel).map_or(0, |subscriptions| message.send(None, subscriptions))
@@ -138,7 +138,7 @@ impl Channels {
 
     /// Goes through the patterns behind `last` until it has done `work_max`, and returns its work. `last` is then the
     /// pattern at which it has stopped, or none if it is through.
-    pub(super) fn deliver_to_patterns(
+    pub(crate) fn deliver_to_patterns(
         &self,
         message: &Message,
         last: &mut Option<Bytes>,
@@ -160,7 +160,7 @@ impl Channels {
     }
 
     /// How many subscriptions of this node get a message on this channel. Patterns count as long as work is left.
-    pub(super) fn receivers(&self, channel: &[u8], work_left: &mut u64) -> usize {
+    pub(crate) fn receivers(&self, channel: &[u8], work_left: &mut u64) -> usize {
         let [channels, patterns] = &*self.topics();
         let mut count = channels.get(channel).map_or(0, BTreeMap::len);
         for (pattern, subscriptions) in patterns {
@@ -173,13 +173,13 @@ impl Channels {
         count
     }
 
-    pub(super) fn subscribers_of(&self, names: &[Vec<u8>]) -> Vec<usize> {
+    pub(crate) fn subscribers_of(&self, names: &[Vec<u8>]) -> Vec<usize> {
         let [channels, _] = &*self.topics();
         names.iter().map(|name| channels.get(&name[..]).map_or(0, BTreeMap::len)).collect()
     }
 
     /// The channels or patterns that match `pattern`. None if they are too many for a reply, or too much work.
-    pub(super) fn names(&self, topic: Topic, pattern: &[u8]) -> Option<Vec<Vec<u8>>> {
+    pub(crate) fn names(&self, topic: Topic, pattern: &[u8]) -> Option<Vec<Vec<u8>>> {
         let mut work_left = work::MAX;
         let mut bytes_left = REPLY_BYTES_MAX;
         let mut names = Vec::new();
@@ -194,19 +194,19 @@ impl Channels {
     }
 
     /// Ends every subscriber's connection with this error. Clients then connect and subscribe again.
-    pub(super) fn close_all(&self, error: &Reply) {
+    pub(crate) fn close_all(&self, error: &Reply) {
         self.close(Topic::Channel, error);
         self.close(Topic::Pattern, error);
     }
 
-    pub(super) fn close(&self, topic: Topic, error: &Reply) {
+    pub(crate) fn close(&self, topic: Topic, error: &Reply) {
         for subscription in self.topics()[topic as usize].values().flat_map(BTreeMap::values) {
             subscription.mailbox.close(error.clone());
         }
     }
 
     /// Makes every subscriber look into its mailbox.
-    pub(super) fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         for subscription in self.topics().iter().flat_map(BTreeMap::values).flat_map(BTreeMap::values) {
             subscription.mailbox.filled.notify_one();
         }
@@ -260,7 +260,7 @@ impl Subscriber {
     }
 
     /// Subscribes to all names or to none, and returns the number of its subscriptions after each.
-    pub(super) fn subscribe(
+    pub(crate) fn subscribe(
         &mut self,
         topic: Topic,
         names: &[Bytes],
@@ -311,7 +311,7 @@ impl Subscriber {
     }
 
     /// Makes its subscriptions count for this caller, with this limit.
-    pub(super) fn set_quota(&mut self, quota: Option<(CallerName, usize)>) {
+    pub(crate) fn set_quota(&mut self, quota: Option<(CallerName, usize)>) {
         let own = self.count().cast_signed();
         self.count_for_caller(-own);
         self.quota = quota;
@@ -328,18 +328,18 @@ impl Subscriber {
     }
 
     /// A function that sends a message to this subscriber alone.
-    pub(super) fn sender(&self, channel: Bytes, payload: &'static str) -> impl Fn() + Send + use<> {
+    pub(crate) fn sender(&self, channel: Bytes, payload: &'static str) -> impl Fn() + Send + use<> {
         let mailbox = self.mailbox.clone();
         let bytes = MESSAGE_OVERHEAD_BYTES + channel.len();
         let push = Reply::Push(vec![Reply::bulk("message"), Reply::Bulk(channel), Reply::bulk(payload)]);
         move || mailbox.push(&push, bytes)
     }
 
-    pub(super) fn take_messages(&self) -> Vec<Reply> {
+    pub(crate) fn take_messages(&self) -> Vec<Reply> {
         self.mailbox.take()
     }
 
-    pub(super) fn is_of(&self, channels: &Arc<Channels>) -> bool {
+    pub(crate) fn is_of(&self, channels: &Arc<Channels>) -> bool {
         Arc::ptr_eq(&self.channels, channels)
     }
 }

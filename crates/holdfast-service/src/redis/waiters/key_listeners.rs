@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 /// The most keys that a connection watches.
-pub(super) const WATCHES_MAX: usize = 1_024;
+pub(crate) const WATCHES_MAX: usize = 1_024;
 
 /// The state machine reports every change here before a draft can see it.
 #[derive(Debug, Default)]
-pub(super) struct KeyListeners(Mutex<Table>);
+pub(crate) struct KeyListeners(Mutex<Table>);
 
 #[derive(Debug, Default)]
 struct Table {
@@ -34,16 +34,16 @@ struct Listeners {
 
 /// The place of a `BLPOP` in the order of the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Ticket {
+pub(crate) struct Ticket {
     /// The cluster time of its arrival.
-    pub(super) at_ms: u64,
-    pub(super) node: u64,
-    pub(super) connection: u64,
+    pub(crate) at_ms: u64,
+    pub(crate) node: u64,
+    pub(crate) connection: u64,
 }
 
 /// One listener of one key, until it is dropped.
 #[derive(Debug)]
-pub(super) struct Listening {
+pub(crate) struct Listening {
     listeners: Arc<KeyListeners>,
     key: Key,
     snapshots: u64,
@@ -52,7 +52,7 @@ pub(super) struct Listening {
 }
 
 impl KeyListeners {
-    pub(super) fn listen(self: &Arc<Self>, key: &Key) -> Listening {
+    pub(crate) fn listen(self: &Arc<Self>, key: &Key) -> Listening {
         let mut table = self.table();
         let listeners = table.keys.entry(key.clone()).or_default();
         listeners.count += 1;
@@ -67,18 +67,18 @@ impl KeyListeners {
     }
 
     /// Joins the queue of a list. The first in the queue is woken when the list changes, or when it becomes the first.
-    pub(super) fn wait(self: &Arc<Self>, key: &Key, ticket: Ticket, wake: &Arc<Notify>) -> Listening {
+    pub(crate) fn wait(self: &Arc<Self>, key: &Key, ticket: Ticket, wake: &Arc<Notify>) -> Listening {
         let mut listening = self.listen(key);
         listening.ticket = Some(ticket);
         self.table().keys.entry(key.clone()).or_default().waiters.insert(ticket, wake.clone());
         listening
     }
 
-    pub(super) fn first_waiter(&self, key: &Key) -> Option<Ticket> {
+    pub(crate) fn first_waiter(&self, key: &Key) -> Option<Ticket> {
         self.table().keys.get(key)?.waiters.keys().next().copied()
     }
 
-    pub(super) fn changed(&self, changes: &[(u64, KeyChange)]) {
+    pub(crate) fn changed(&self, changes: &[(u64, KeyChange)]) {
         let mut table = self.table();
         if table.keys.is_empty() {
             return;
@@ -93,13 +93,13 @@ impl KeyListeners {
         }
     }
 
-    pub(super) fn snapshot_installed(&self) {
+    pub(crate) fn snapshot_installed(&self) {
         let mut table = self.table();
         table.snapshots += 1;
         table.keys.values().for_each(Listeners::wake_first);
     }
 
-    pub(super) fn wake_all(&self) {
+    pub(crate) fn wake_all(&self) {
         self.table().keys.values().flat_map(|key| key.waiters.values()).for_each(|wake| wake.notify_one());
     }
 
@@ -116,7 +116,7 @@ impl Listeners {
 
 impl Listening {
     /// Whether an element may have come and gone since it began to listen.
-    pub(super) fn may_have_missed_element(&self) -> bool {
+    pub(crate) fn may_have_missed_element(&self) -> bool {
         let table = self.listeners.table();
         table.snapshots != self.snapshots || table.keys[&self.key].drops != self.drops
     }
@@ -163,15 +163,15 @@ struct Watch {
 }
 
 impl Watches {
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.watched.len()
     }
 
-    pub(super) fn contains(&self, key: &Key) -> bool {
+    pub(crate) fn contains(&self, key: &Key) -> bool {
         self.watched.contains_key(key)
     }
 
-    pub(super) fn add(&mut self, listening: Listening, stamp: Stamp, revision: u64) {
+    pub(crate) fn add(&mut self, listening: Listening, stamp: Stamp, revision: u64) {
         self.missed.remove(&listening.key);
         self.watched.insert(listening.key.clone(), Watch { listening, stamp, revision });
     }
@@ -188,12 +188,12 @@ impl Watches {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.watched.is_empty()
     }
 
     /// It makes each key a condition of the draft.
-    pub(super) fn are_unchanged(&self, draft: &mut Draft) -> bool {
+    pub(crate) fn are_unchanged(&self, draft: &mut Draft) -> bool {
         if self.is_spoiled || !self.missed.is_empty() {
             return false;
         }

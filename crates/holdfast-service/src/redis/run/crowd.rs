@@ -19,7 +19,7 @@ use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
 use super::job::{Done, Extent, Grouping, Job, LIGHT_WORK};
-use super::state::RedisService;
+use crate::redis::state::RedisService;
 
 /// One commit has at most so many jobs. It takes no further one after this much work or time.
 const MEMBERS_MAX: usize = 512;
@@ -34,11 +34,11 @@ type Outcome = Option<Result<Done, TransactFailure>>;
 
 /// The members of a crowd have one caller, whose quotas apply, and write the same key first.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(super) struct CrowdId(Option<CallerName>, Key);
+pub(crate) struct CrowdId(Option<CallerName>, Key);
 
 impl CrowdId {
     /// The crowd of a job that has run on this draft. None if it gains nothing there, or cannot share a commit.
-    pub(super) fn of(job: &Job, draft: &Draft, start: Checkpoint) -> Option<Self> {
+    pub(crate) fn of(job: &Job, draft: &Draft, start: Checkpoint) -> Option<Self> {
         let key = draft.effects_since(start).find_map(Effect::key)?;
         let is_watching = matches!(&job.grouping, Grouping::Transaction(watches) if !watches.is_empty());
         if is_watching || draft.is_blind() || draft.needs_author_since(start) {
@@ -50,7 +50,7 @@ impl CrowdId {
 
 /// The crowds of one node.
 #[derive(Default)]
-pub(super) struct Crowds {
+pub(crate) struct Crowds {
     table: Mutex<Table>,
     has_ready: Notify,
 }
@@ -68,19 +68,19 @@ struct Member {
     outcome: oneshot::Sender<Outcome>,
 }
 
-pub(super) enum Entered<'a> {
+pub(crate) enum Entered<'a> {
     First(First<'a>),
     Queued(Place),
 }
 
 /// The job that goes alone. When this is dropped, the others are served.
-pub(super) struct First<'a>(&'a Crowds, CrowdId);
+pub(crate) struct First<'a>(&'a Crowds, CrowdId);
 
 /// A place in the queue of a crowd.
-pub(super) struct Place(oneshot::Receiver<Outcome>);
+pub(crate) struct Place(oneshot::Receiver<Outcome>);
 
 impl Place {
-    pub(super) async fn outcome(self, deadline: Instant) -> Outcome {
+    pub(crate) async fn outcome(self, deadline: Instant) -> Outcome {
         match timeout_at(deadline + VERDICT_MARGIN, self.0).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) | Err(_) => {
@@ -91,7 +91,7 @@ impl Place {
 }
 
 impl Crowds {
-    pub(super) fn enter(&self, id: CrowdId, job: &Arc<Job>) -> Entered<'_> {
+    pub(crate) fn enter(&self, id: CrowdId, job: &Arc<Job>) -> Entered<'_> {
         match self.table().queues.entry(id.clone()) {
             Entry::Vacant(vacant) => {
                 vacant.insert(VecDeque::new());
@@ -134,7 +134,7 @@ impl Drop for First<'_> {
 }
 
 impl RedisService {
-    pub(super) async fn serve_crowds(&self) -> Infallible {
+    pub(crate) async fn serve_crowds(&self) -> Infallible {
         let mut running = FuturesUnordered::new();
         loop {
             let ready = std::mem::take(&mut self.crowds.table().ready);

@@ -13,13 +13,13 @@ use holdfast_replica::requests::{Consistency, KeyCall};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until};
 
-use super::caller::{RedisCaller, Request};
-use super::errors::{error_of, reply_of, within};
 use super::key_listeners::{Listening, Ticket};
-use super::liveness::{ClientLiveness, Taking};
-use super::state::RedisService;
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
+use crate::redis::connection::caller::{RedisCaller, Request};
+use crate::redis::connection::liveness::{ClientLiveness, Taking};
+use crate::redis::errors::{error_of, reply_of, within};
+use crate::redis::state::RedisService;
 use crate::redis_clients::Signal;
 
 /// How soon a waiter looks again while an earlier one has not taken its element.
@@ -147,7 +147,7 @@ impl RedisService {
     }
 
     /// Counts the client as blocked. Its caller's quota of waits holds at each node.
-    pub(super) fn begin_blocking(&self, call: &KeyCall) -> Result<impl Drop + use<'_>, Reply> {
+    pub(crate) fn begin_blocking(&self, call: &KeyCall) -> Result<impl Drop + use<'_>, Reply> {
         let limited = call.caller.as_ref().and_then(|caller| Some((&caller.name, caller.quota.waits?)));
         self.metrics().block(limited).map_err(|limit| {
             Reply::error(format!(

@@ -10,16 +10,16 @@ use holdfast_redis::{ErrorKind, Kind, Reply};
 use holdfast_replica::requests::KeyCall;
 use tokio::time::Instant;
 
-use super::errors::{client_gone, reply_of};
-use super::key_listeners::Watches;
-use super::liveness::{ClientLiveness, Taking};
 use super::own_thread::on_own_thread;
-use super::state::RedisService;
 use super::step::Step;
 use super::takes::TakeCounts;
+use crate::redis::connection::liveness::{ClientLiveness, Taking};
+use crate::redis::errors::{client_gone, reply_of};
+use crate::redis::state::RedisService;
+use crate::redis::waiters::key_listeners::Watches;
 
 /// The most work of a light command or transaction. A batch ends once it has done as much.
-pub(super) const LIGHT_WORK: u64 = 128_000;
+pub(crate) const LIGHT_WORK: u64 = 128_000;
 /// A batch also ends once its scripts have run for this long.
 const BATCH_TIME: Duration = Duration::from_millis(10);
 /// The most bytes of all replies of a transaction.
@@ -28,16 +28,16 @@ const REPLY_BYTES_MAX: usize = 4 << 20;
 const SCRIPT_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Commands that are ready to run any number of times.
-pub(super) struct Job {
-    pub(super) call: KeyCall,
-    pub(super) db: u8,
-    pub(super) steps: Vec<Step>,
-    pub(super) grouping: Grouping,
-    pub(super) liveness: Arc<ClientLiveness>,
-    pub(super) deadline: Instant,
+pub(crate) struct Job {
+    pub(crate) call: KeyCall,
+    pub(crate) db: u8,
+    pub(crate) steps: Vec<Step>,
+    pub(crate) grouping: Grouping,
+    pub(crate) liveness: Arc<ClientLiveness>,
+    pub(crate) deadline: Instant,
 }
 
-pub(super) enum Grouping {
+pub(crate) enum Grouping {
     /// Each command runs as if it were alone. Those at the end may be left for the next batch.
     Batch { is_watching: bool },
     /// All commands run at once, if the watched keys are unchanged.
@@ -46,7 +46,7 @@ pub(super) enum Grouping {
 
 /// How much of a job may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Extent {
+pub(crate) enum Extent {
     /// As many light commands as fit into a batch.
     Light,
     /// The first command of a batch, if it is light.
@@ -66,22 +66,22 @@ pub struct Answered {
 
 /// What a job, or a part of it, has done.
 #[derive(Default)]
-pub(super) struct Done {
-    pub(super) answered: Answered,
+pub(crate) struct Done {
+    pub(crate) answered: Answered,
     /// The one reply in place of all others, if the commands had no effect.
-    pub(super) refusal: Option<Reply>,
-    pub(super) takes: TakeCounts,
+    pub(crate) refusal: Option<Reply>,
+    pub(crate) takes: TakeCounts,
     /// A transaction may have selected another database.
-    pub(super) db: u8,
+    pub(crate) db: u8,
     /// No further command may run on the same draft.
-    pub(super) closes_draft: bool,
+    pub(crate) closes_draft: bool,
     /// How many of the commands have taken a lock, alone or in their transaction.
     taking_steps: usize,
 }
 
 impl Job {
     /// The call, with the time that is left now.
-    pub(super) fn call_now(&self) -> KeyCall {
+    pub(crate) fn call_now(&self) -> KeyCall {
         KeyCall {
             timeout: self.deadline.saturating_duration_since(Instant::now()),
             is_withdrawn: Some(self.liveness.is_withdrawn.clone()),
@@ -117,13 +117,13 @@ impl Job {
     }
 }
 
-pub(super) fn is_own_take(draft: &Draft, key: &Key, call: &KeyCall) -> bool {
+pub(crate) fn is_own_take(draft: &Draft, key: &Key, call: &KeyCall) -> bool {
     draft.taker(key).is_some_and(|(owner, ..)| owner.caller() == call.caller_name())
 }
 
 impl RedisService {
     /// None if the job is too heavy for this extent. It then has no effect.
-    pub(super) async fn run_job(&self, draft: &mut Draft, job: &Arc<Job>, extent: Extent) -> Option<Done> {
+    pub(crate) async fn run_job(&self, draft: &mut Draft, job: &Arc<Job>, extent: Extent) -> Option<Done> {
         let mut done = match extent {
             Extent::Light | Extent::FirstLight => self.run_commands(draft, job, extent).await?,
             Extent::Heavy => Box::pin(self.run_on_own_thread(draft, job)).await?,

@@ -5,13 +5,13 @@ use std::time::Instant;
 
 use holdfast_redis::Reply;
 
-use super::caller::{RedisCaller, Request};
-use super::errors::{error_of, reply_of, within};
 use super::job::{Answered, Grouping, Job};
-use super::key_listeners::Watches;
-use super::liveness::ClientLiveness;
-use super::state::RedisService;
 use crate::operation::Operation;
+use crate::redis::connection::caller::{RedisCaller, Request};
+use crate::redis::connection::liveness::ClientLiveness;
+use crate::redis::errors::{error_of, reply_of, within};
+use crate::redis::state::RedisService;
+use crate::redis::waiters::key_listeners::Watches;
 
 /// The most commands of a batch.
 pub const BATCH_LEN_MAX: usize = 128;

@@ -16,7 +16,7 @@ const LATEST_TAKES_MAX: usize = 16;
 pub struct ClientLiveness {
     state: Mutex<State>,
     /// The running call takes something for a client that has gone.
-    pub(super) is_withdrawn: Arc<AtomicBool>,
+    pub(crate) is_withdrawn: Arc<AtomicBool>,
     left: Notify,
 }
 
@@ -29,7 +29,7 @@ struct State {
 
 /// What the running call is about to take.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Taking {
+pub(crate) enum Taking {
     #[default]
     Nothing,
     /// It takes a lock or an element, and must be answered in any case.
@@ -55,22 +55,22 @@ impl ClientLiveness {
         self.state().taking == Taking::OnlyLocks
     }
 
-    pub(super) fn is_gone(&self) -> bool {
+    pub(crate) fn is_gone(&self) -> bool {
         self.state().is_gone
     }
 
-    pub(super) async fn gone(&self) {
+    pub(crate) async fn gone(&self) {
         if !self.is_gone() {
             self.left.notified().await;
         }
     }
 
-    pub(super) fn set_taking(&self, taking: Taking) {
+    pub(crate) fn set_taking(&self, taking: Taking) {
         self.change(|state| state.taking = taking);
     }
 
     /// Notes the keys that the running call is about to take.
-    pub(super) fn note_takes(&self, keys: &[Key]) {
+    pub(crate) fn note_takes(&self, keys: &[Key]) {
         let latest = &mut self.state().latest_takes;
         for key in keys {
             latest.retain(|other| other != key);
@@ -79,7 +79,7 @@ impl ClientLiveness {
         }
     }
 
-    pub(super) fn latest_takes(&self) -> VecDeque<Key> {
+    pub(crate) fn latest_takes(&self) -> VecDeque<Key> {
         self.state().latest_takes.clone()
     }
 

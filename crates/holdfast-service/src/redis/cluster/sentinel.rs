@@ -10,9 +10,9 @@ use holdfast_redis::Reply;
 use holdfast_replica::requests::CheckKind;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::channels::{Message, Subscriber, Topic};
 use super::peers::MemberPort;
-use super::state::RedisService;
+use crate::redis::pubsub::channels::{Message, Subscriber, Topic};
+use crate::redis::state::RedisService;
 
 /// The names under which clients find the master. The second is the one in most examples.
 pub const MASTER_NAMES: [&str; 2] = ["holdfast", "mymaster"];
@@ -88,7 +88,7 @@ impl RedisService {
     }
 
     /// Follows the leader, tells subscribers of each new or lost master, and counts failures.
-    pub(super) async fn follow_master(&self) -> Infallible {
+    pub(crate) async fn follow_master(&self) -> Infallible {
         let mut last: Option<String> = None;
         let (mut members_up, mut was_lost) = (0, false);
         loop {
@@ -160,7 +160,7 @@ impl RedisService {
     }
 
     /// The leader, if this node is in touch with one that has a majority.
-    pub(super) fn serving_leader(&self) -> Option<u64> {
+    pub(crate) fn serving_leader(&self) -> Option<u64> {
         let status = self.service.status();
         let mut failed = status.checks.iter().filter(|check| check.failure.is_some());
         let is_cut_off = failed.any(|check| {

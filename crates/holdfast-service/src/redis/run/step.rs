@@ -8,25 +8,25 @@ use holdfast_core::keys::Draft;
 use holdfast_lua::Outcome;
 use holdfast_redis::{Environment, ErrorKind, Eval, Kind, Reply, Rights, execute, execute_stateless};
 
-use super::caller::{RedisCaller, Request};
-use super::errors::reply_of;
-use super::script_cache::CachedScript;
-use super::state::RedisService;
 use crate::checks::CommandCheck;
+use crate::redis::connection::caller::{RedisCaller, Request};
+use crate::redis::errors::reply_of;
+use crate::redis::scripts::cache::CachedScript;
+use crate::redis::state::RedisService;
 
 /// A command that is ready to run any number of times.
-pub(super) struct Step {
-    pub(super) request: Request,
+pub(crate) struct Step {
+    pub(crate) request: Request,
     /// For `EVAL` and its variants.
-    pub(super) script: Option<Result<(CachedScript, Eval), Reply>>,
-    pub(super) check: Option<Arc<CommandCheck>>,
+    pub(crate) script: Option<Result<(CachedScript, Eval), Reply>>,
+    pub(crate) check: Option<Arc<CommandCheck>>,
     /// For `PUBLISH`: the subscribers at other nodes.
     receivers_elsewhere: i64,
 }
 
 impl Step {
     /// The hash of its script, or else the name of its command.
-    pub(super) fn name(&self) -> &str {
+    pub(crate) fn name(&self) -> &str {
         match &self.script {
             Some(Ok((cached, _))) => cached.script.sha(),
             Some(Err(_)) | None => self.request.command.name,
@@ -44,7 +44,7 @@ impl RedisService {
     }
 
     /// Fetches what the commands need from outside of the key space.
-    pub(super) async fn prepare(
+    pub(crate) async fn prepare(
         &self,
         requests: &[Request],
         caller: Option<&str>,
@@ -76,7 +76,7 @@ impl RedisService {
     }
 
     /// An environment without limits to rights.
-    pub(super) fn environment(&self, db: u8) -> Environment {
+    pub(crate) fn environment(&self, db: u8) -> Environment {
         static ALL_RIGHTS: LazyLock<Rights> = LazyLock::new(|| Arc::new(|_, _| true));
         let wall_clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let channels = self.channels.clone();
@@ -89,7 +89,7 @@ impl RedisService {
         }
     }
 
-    pub(super) async fn run_step(
+    pub(crate) async fn run_step(
         &self,
         step: &Step,
         draft: &mut Draft,

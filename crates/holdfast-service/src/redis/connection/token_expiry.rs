@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use super::caller::RedisCaller;
-use super::state::RedisService;
 use crate::context::{PresentedToken, Verdict};
+use crate::redis::state::RedisService;
 
 impl RedisService {
     /// Whether the caller's token has expired or lost its key, so that its next command would be refused.

@@ -4,8 +4,8 @@ use holdfast_core::LockTable;
 use holdfast_redis::Access;
 use holdfast_replica::requests::Consistency;
 
-use super::caller::RedisCaller;
-use super::state::RedisService;
+use crate::redis::connection::caller::RedisCaller;
+use crate::redis::state::RedisService;
 
 /// What this node has applied.
 #[derive(Debug, Default)]

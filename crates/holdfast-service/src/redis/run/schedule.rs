@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::crowd::{CrowdId, Entered, Place};
 use super::job::{Done, Extent, Job};
-use super::state::RedisService;
+use crate::redis::state::RedisService;
 
 /// After a heavy job, the next one waits about as long as its work has taken.
 const PAUSE_PER_WORK_NS: u64 = 10;
@@ -28,7 +28,7 @@ enum Tried {
 
 impl RedisService {
     /// Commits the job, or at least its first command.
-    pub(super) async fn commit_job(&self, job: &Arc<Job>) -> Result<Done, TransactFailure> {
+    pub(crate) async fn commit_job(&self, job: &Arc<Job>) -> Result<Done, TransactFailure> {
         let mut extent = Extent::Light;
         let mut may_join_crowd = true;
         let mut done = loop {
@@ -86,7 +86,7 @@ impl RedisService {
     }
 
     /// Waits until no other heavy job runs, and there is room for a large reply. The guard has the start of the next job.
-    pub(super) async fn heavy_turn(&self, deadline: Instant) -> Result<MutexGuard<'_, Instant>, Unanswered> {
+    pub(crate) async fn heavy_turn(&self, deadline: Instant) -> Result<MutexGuard<'_, Instant>, Unanswered> {
         let turn = async {
             let next_start = self.next_heavy_start.lock().await;
             sleep_until(*next_start).await;

@@ -31,7 +31,7 @@ impl UnreadBytes {
     }
 
     /// Waits until it is below the limit. Only one task may wait here.
-    pub(super) async fn room(&self) {
+    pub(crate) async fn room(&self) {
         while self.is_full() {
             self.lowered.notified().await;
         }

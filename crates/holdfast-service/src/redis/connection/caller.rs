@@ -18,10 +18,10 @@ pub struct RedisCaller {
     pub db: u8,
     /// How long the next command has waited behind commands that the cluster did not answer.
     pub time_lost: Duration,
-    pub(super) client: Client,
+    pub(crate) client: Client,
     /// Unique at this node.
-    pub(super) connection: u64,
-    pub(super) owner: Owner,
+    pub(crate) connection: u64,
+    pub(crate) owner: Owner,
 }
 
 impl RedisCaller {
@@ -36,7 +36,7 @@ impl RedisCaller {
     }
 
     /// By when a command that begins now has to be answered.
-    pub(super) fn deadline(&self) -> Instant {
+    pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + CALL_TIMEOUT.saturating_sub(self.time_lost)
     }
 

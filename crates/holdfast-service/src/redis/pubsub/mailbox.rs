@@ -8,16 +8,16 @@ use holdfast_redis::Reply;
 use tokio::sync::Notify;
 
 /// The most bytes of messages that wait for one subscriber.
-pub(super) const BACKLOG_BYTES_MAX: usize = 4 << 20;
+pub(crate) const BACKLOG_BYTES_MAX: usize = 4 << 20;
 /// While more than so many bytes wait at a node, each subscriber has the lower limit.
 const NODE_BYTES_MAX: usize = 64 << 20;
 const BACKLOG_BYTES_MIN: usize = 128 << 10;
 
-pub(super) struct Mailbox {
+pub(crate) struct Mailbox {
     backlog: Mutex<Backlog>,
     /// The bytes of all mailboxes of the node.
     node_bytes: Arc<AtomicUsize>,
-    pub(super) filled: Notify,
+    pub(crate) filled: Notify,
 }
 
 #[derive(Default)]
@@ -29,11 +29,11 @@ struct Backlog {
 }
 
 impl Mailbox {
-    pub(super) fn new(node_bytes: Arc<AtomicUsize>) -> Self {
+    pub(crate) fn new(node_bytes: Arc<AtomicUsize>) -> Self {
         Self { backlog: Mutex::default(), node_bytes, filled: Notify::new() }
     }
 
-    pub(super) fn push(&self, message: &Reply, bytes: usize) {
+    pub(crate) fn push(&self, message: &Reply, bytes: usize) {
         let mut backlog = self.backlog();
         if backlog.is_closed {
             return;
@@ -51,7 +51,7 @@ impl Mailbox {
         self.filled.notify_one();
     }
 
-    pub(super) fn close(&self, error: Reply) {
+    pub(crate) fn close(&self, error: Reply) {
         let mut backlog = self.backlog();
         if !std::mem::replace(&mut backlog.is_closed, true) {
             backlog.messages.push(error);
@@ -59,7 +59,7 @@ impl Mailbox {
         self.filled.notify_one();
     }
 
-    pub(super) fn take(&self) -> Vec<Reply> {
+    pub(crate) fn take(&self) -> Vec<Reply> {
         let mut backlog = self.backlog();
         self.node_bytes.fetch_sub(std::mem::take(&mut backlog.bytes), Relaxed);
         std::mem::take(&mut backlog.messages)

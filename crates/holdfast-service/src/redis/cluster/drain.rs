@@ -2,9 +2,9 @@
 
 use holdfast_replica::requests::Consistency;
 
-use super::caller::RedisCaller;
-use super::liveness::ClientLiveness;
-use super::state::RedisService;
+use crate::redis::connection::caller::RedisCaller;
+use crate::redis::connection::liveness::ClientLiveness;
+use crate::redis::state::RedisService;
 
 impl RedisService {
     /// Makes Sentinels and health checks send clients to other nodes. Commands are still served.

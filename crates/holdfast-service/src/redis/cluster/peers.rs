@@ -15,9 +15,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use super::channels::{Channels, Topic};
-use super::key_listeners::{KeyListeners, Ticket};
-use super::script_cache::ScriptCache;
+use crate::redis::pubsub::channels::{Channels, Topic};
+use crate::redis::scripts::cache::ScriptCache;
+use crate::redis::waiters::key_listeners::{KeyListeners, Ticket};
 use crate::redis_clients::encode;
 
 const TIMEOUT: Duration = Duration::from_millis(500);
@@ -68,7 +68,7 @@ enum Question {
     Names(Topic, Vec<u8>),
 }
 
-pub(super) struct Peers {
+pub(crate) struct Peers {
     replica: NodeReplica,
     directory: Mutex<Directory>,
 }
@@ -82,7 +82,7 @@ struct Directory {
 
 impl Peers {
     /// Begins to answer the other members.
-    pub(super) fn new(
+    pub(crate) fn new(
         replica: NodeReplica,
         own: RedisAddresses,
         scripts: Arc<ScriptCache>,
@@ -115,15 +115,15 @@ impl Peers {
         Self { replica, directory: Mutex::default() }
     }
 
-    pub(super) async fn share_script(&self, text: &[u8]) {
+    pub(crate) async fn share_script(&self, text: &[u8]) {
         self.ask::<()>(&Question::LoadScript(text.into())).count().await;
     }
 
-    pub(super) async fn flush_scripts(&self) {
+    pub(crate) async fn flush_scripts(&self) {
         self.ask::<()>(&Question::FlushScripts).count().await;
     }
 
-    pub(super) async fn fetch_script(&self, sha: &[u8]) -> Option<Bytes> {
+    pub(crate) async fn fetch_script(&self, sha: &[u8]) -> Option<Bytes> {
         self.ask::<Option<Vec<u8>>>(&Question::Script(sha.into()))
             .filter_map(ready)
             .next()
@@ -132,7 +132,7 @@ impl Peers {
     }
 
     /// Sets the flag of each hash whose script another member has.
-    pub(super) async fn find_scripts(&self, hashes: Vec<Vec<u8>>, exist: &mut [bool]) {
+    pub(crate) async fn find_scripts(&self, hashes: Vec<Vec<u8>>, exist: &mut [bool]) {
         let mut answers = self.ask::<Vec<bool>>(&Question::HasScripts(hashes));
         while let Some(answer) = answers.next().await {
             exist.iter_mut().zip(answer).for_each(|(exists, there)| *exists |= there);
@@ -140,13 +140,13 @@ impl Peers {
     }
 
     /// The earliest waiter for this list at the members that answer.
-    pub(super) async fn first_waiter(&self, key: &Key) -> Option<Ticket> {
+    pub(crate) async fn first_waiter(&self, key: &Key) -> Option<Ticket> {
         let firsts: Vec<_> = self.ask::<Option<Ticket>>(&Question::FirstWaiter(key.clone())).collect().await;
         firsts.into_iter().flatten().min()
     }
 
     /// The receivers of each channel at the members that answer.
-    pub(super) async fn count_receivers(&self, mut channels: Vec<Vec<u8>>) -> Vec<usize> {
+    pub(crate) async fn count_receivers(&self, mut channels: Vec<Vec<u8>>) -> Vec<usize> {
         for channel in &mut channels {
             channel.truncate(CHANNEL_LEN_MAX); // A message on a longer one is refused anyway.
         }
@@ -155,7 +155,7 @@ impl Peers {
     }
 
     /// Adds the subscribers of each channel at all other members. The error is a member that gave no answer.
-    pub(super) async fn add_subscribers(
+    pub(crate) async fn add_subscribers(
         &self,
         channels: Vec<Vec<u8>>,
         own: Vec<usize>,
@@ -164,12 +164,12 @@ impl Peers {
     }
 
     /// See [`Channels::names`]. The error is a member that gave no answer.
-    pub(super) async fn names(&self, topic: Topic, pattern: &[u8]) -> Result<Vec<Option<Vec<Vec<u8>>>>, u64> {
+    pub(crate) async fn names(&self, topic: Topic, pattern: &[u8]) -> Result<Vec<Option<Vec<Vec<u8>>>>, u64> {
         self.ask_all(&Question::Names(topic, pattern.into())).await
     }
 
     /// Asks all members for their addresses.
-    pub(super) async fn refresh(&self) {
+    pub(crate) async fn refresh(&self) {
         let (asked, mut answers) =
             (Instant::now(), self.replica.ask_peers(encode(&Question::Addresses), TIMEOUT, &BTreeSet::new()));
         while let Some((node, answer)) = answers.next().await {
@@ -188,19 +188,19 @@ impl Peers {
     }
 
     /// None if the member has not told them yet.
-    pub(super) fn addresses_of(&self, node: u64) -> Option<RedisAddresses> {
+    pub(crate) fn addresses_of(&self, node: u64) -> Option<RedisAddresses> {
         self.directory().addresses.get(&node).map(|(addresses, _)| addresses.clone())
     }
 
     /// The Redis port of the lowest member that is up and has one.
-    pub(super) fn first_redis_port(&self) -> Option<(u64, String)> {
+    pub(crate) fn first_redis_port(&self) -> Option<(u64, String)> {
         let directory = self.directory();
         let mut up = directory.addresses.iter().filter(|(_, (_, seen))| seen.elapsed() < DOWN_AFTER);
         up.find_map(|(node, (addresses, _))| Some((*node, addresses.redis.clone()?)))
     }
 
     /// One of the two ports of each other member that has it.
-    pub(super) fn ports(&self, choose: fn(&RedisAddresses) -> Option<String>) -> Vec<MemberPort> {
+    pub(crate) fn ports(&self, choose: fn(&RedisAddresses) -> Option<String>) -> Vec<MemberPort> {
         let port = |(node, (addresses, seen)): (&u64, &(RedisAddresses, Instant))| {
             let (address, is_up) = (choose(addresses)?, seen.elapsed() < DOWN_AFTER);
             Some(MemberPort { node_id: *node, address, is_up })

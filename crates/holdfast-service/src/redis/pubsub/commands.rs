@@ -1,0 +1,141 @@
+//! Subscriptions and their rights. A channel has the rights of the lock with its name.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use holdfast_access::Need;
+use holdfast_redis::{Access, ErrorKind, REPLY_BYTES_MAX, Reply};
+use holdfast_replica::requests::Consistency;
+
+use super::channels::{Subscriber, Topic};
+use crate::checks::CommandCheck;
+use crate::error::ServiceResult;
+use crate::operation::Operation;
+use crate::redis::connection::caller::RedisCaller;
+use crate::redis::errors::{reply_of, within};
+use crate::redis::state::RedisService;
+
+impl RedisService {
+    /// Subscribes to all names or to none, and returns the number of subscriptions after each.
+    pub async fn subscribe(
+        &self,
+        caller: &RedisCaller,
+        subscriber: &mut Option<Subscriber>,
+        topic: Topic,
+        names: &[Bytes],
+    ) -> Result<Vec<usize>, Reply> {
+        // Clients do not repeat a refused subscription. Without a leader, it may get messages from just before it.
+        let current =
+            self.service.replica.read(Consistency::Linearizable, |table, now| table.draft(now, 0).revision());
+        let revision = within(caller.deadline(), current).await.ok().and_then(Result::ok).unwrap_or(0);
+        let check = self.command_check(caller, "subscribe");
+        if let Some(check) = &check {
+            let checked = require_all(check, topic, names).and_then(|()| check.count_call());
+            check.finish(None);
+            checked.map_err(|error| reply_of(&error))?;
+        }
+        let subscriber = subscriber.get_or_insert_with(|| self.channels.subscriber());
+        subscriber.set_quota(check.and_then(|check| check.subscription_quota()));
+        let counts = subscriber.subscribe(topic, names, revision)?;
+        if let [name] = names {
+            self.note_subscription(caller, subscriber, topic, Bytes::copy_from_slice(name));
+        }
+        Ok(counts)
+    }
+
+    /// The messages that wait. An error comes last if the subscriber has missed some or lost its right.
+    pub fn take_messages(&self, caller: &RedisCaller, subscriber: &Subscriber) -> Vec<Reply> {
+        let messages = subscriber.take_messages();
+        let check = self.command_check(caller, "subscribe").filter(|_| subscriber.is_of(&self.channels));
+        let Some(check) = check else { return messages };
+        let mut checked = check.require_need(Need::Known);
+        if subscriber.checked_revision.swap(check.revision(), Relaxed) != check.revision() {
+            for topic in [Topic::Channel, Topic::Pattern] {
+                checked = checked.and_then(|()| require_all(&check, topic, &subscriber.names(topic)));
+            }
+        }
+        check.finish(None);
+        checked.map_or_else(|error| vec![reply_of(&error)], |()| messages)
+    }
+
+    /// The readable channels that have subscribers in the cluster.
+    pub async fn list_channels(&self, caller: &RedisCaller, pattern: &[u8]) -> Result<Reply, Reply> {
+        self.admit_count(caller).await?;
+        let mut names = self.names_in_cluster(caller, Topic::Channel, pattern).await?;
+        if let Some(check) = self.command_check(caller, "pubsub") {
+            names.retain(|name| check.allows(Access::List, name));
+        }
+        Ok(Reply::Array(names.into_iter().map(Reply::bulk).collect()))
+    }
+
+    /// Each channel, followed by the number of its subscribers in the cluster. Some libraries lock by this number.
+    pub async fn count_subscribers(&self, caller: &RedisCaller, channels: &[Bytes]) -> Result<Reply, Reply> {
+        let deadline = caller.deadline();
+        self.admit_count(caller).await?;
+        if let Some(check) = self.command_check(caller, "pubsub") {
+            let checked = require_all(&check, Topic::Channel, channels);
+            check.finish(None);
+            checked.map_err(|error| reply_of(&error))?;
+        }
+        let names: Vec<_> = channels.iter().map(|name| name.to_vec()).collect();
+        let own = self.channels.subscribers_of(&names);
+        let counts = within(deadline, self.peers.add_subscribers(names, own)).await?.map_err(not_counted)?;
+        let pairs = channels
+            .iter()
+            .zip(counts)
+            .flat_map(|(name, count)| [Reply::Bulk(name.clone()), Reply::count(count)]);
+        Ok(Reply::Array(pairs.collect()))
+    }
+
+    /// The number of different patterns in the cluster.
+    pub async fn count_patterns(&self, caller: &RedisCaller) -> Result<Reply, Reply> {
+        self.admit_count(caller).await?;
+        Ok(Reply::count(self.names_in_cluster(caller, Topic::Pattern, b"*").await?.len()))
+    }
+
+    /// Checks the caller, and makes sure that this node knows all members.
+    async fn admit_count(&self, caller: &RedisCaller) -> Result<(), Reply> {
+        let deadline = caller.deadline();
+        self.admit_as(caller, Operation::RunCommands, "pubsub").await?;
+        let is_current =
+            within(deadline, self.service.replica.read(Consistency::Linearizable, |_, _| ())).await?;
+        is_current.map_err(|unanswered| reply_of(&unanswered.into()))
+    }
+
+    /// Every member goes through all its subscriptions for this, so it waits for its turn like a heavy job.
+    async fn names_in_cluster(
+        &self,
+        caller: &RedisCaller,
+        topic: Topic,
+        pattern: &[u8],
+    ) -> Result<BTreeSet<Vec<u8>>, Reply> {
+        let _turn = self.heavy_turn(caller.deadline()).await.map_err(|busy| reply_of(&busy.into()))?;
+        let mut lists = self.peers.names(topic, pattern).await.map_err(not_counted)?;
+        lists.push(self.channels.names(topic, pattern));
+        let too_many = || {
+            Reply::error(format!(
+                "ERR a node has more than {REPLY_BYTES_MAX} bytes of such channels, or the pattern is too costly: use a narrower one"
+            ))
+        };
+        let lists: Vec<_> = lists.into_iter().collect::<Option<_>>().ok_or_else(too_many)?;
+        Ok(lists.into_iter().flatten().collect())
+    }
+}
+
+fn not_counted(node: u64) -> Reply {
+    let why = format!(
+        "The subscribers of node {node} cannot be counted: it does not answer, or runs an older program. Try again."
+    );
+    Reply::failure(ErrorKind::Loading, why)
+}
+
+/// A pattern needs the right for every name that begins like it.
+fn require_all(check: &CommandCheck, topic: Topic, names: &[Bytes]) -> ServiceResult<()> {
+    names.iter().try_for_each(|name| {
+        match name.iter().position(|byte| b"*?[\\".contains(byte)).filter(|_| topic == Topic::Pattern) {
+            Some(wildcard) => check.require_prefix(&name[..wildcard]),
+            None => check.require(Access::Read, name),
+        }
+    })
+}
