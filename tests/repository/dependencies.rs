@@ -156,6 +156,18 @@ fn the_service_knows_no_http_and_keeps_the_replica_private() {
     files::none(&findings, "ways to the replica from outside the service");
 }
 
+#[test]
+fn no_mutex_of_the_service_can_be_poisoned() {
+    let is_poisonable = |line: &str| line.contains("std::sync::") && line.contains("Mutex");
+    let mut findings = Vec::new();
+    for path in files::with_ending(".rs") {
+        if path.starts_with("crates/holdfast-service/src") && files::text(&path).lines().any(is_poisonable) {
+            findings.push(path.display().to_string());
+        }
+    }
+    files::none(&findings, "mutexes of the standard library: use parking_lot's");
+}
+
 /// The public methods in a folder of the service, each with its file and its text.
 fn public_methods(folder: &str) -> Vec<(String, String)> {
     let folder = Path::new("crates/holdfast-service/src").join(folder);

@@ -3,12 +3,12 @@
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use holdfast_replica::backup::{Backup, BackupFailure, BackupHeader, BadBackup, NewFile, Summary};
 use holdfast_replica::start::NodeReplica;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -64,11 +64,11 @@ impl BackupStats {
     }
 
     pub(crate) fn summary(&self) -> BackupSummary {
-        *self.summary.lock().expect("no code panics while it holds this")
+        *self.summary.lock()
     }
 
     pub(crate) fn update(&self, change: impl FnOnce(&mut BackupSummary)) {
-        change(&mut self.summary.lock().expect("no code panics while it holds this"));
+        change(&mut self.summary.lock());
     }
 
     fn count_failure(&self) {
@@ -78,7 +78,7 @@ impl BackupStats {
 
     /// Zeros if there was none.
     pub(crate) fn last(&self) -> LastBackup {
-        *self.last.lock().expect("no code panics while it holds this")
+        *self.last.lock()
     }
 }
 
@@ -134,7 +134,7 @@ pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &Backup
 fn record_success(stats: &BackupStats, summary: &Summary, took: Duration) {
     let at_unix_s = summary.header.taken_unix_ms / 1_000;
     let last = LastBackup { at_unix_s, bytes: summary.bytes, took };
-    *stats.last.lock().expect("no code panics while it holds this") = last;
+    *stats.last.lock() = last;
     stats.update(|summary| (summary.newest, summary.is_failing) = (Some(SystemTime::now()), false));
 }
 

@@ -5,12 +5,13 @@ mod token;
 
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::SystemTime;
 
 use holdfast_access::{Certificate, Credentials, IdentityToken, KeyHash, Role};
 use holdfast_core::LockName;
 use holdfast_tls::Identity;
+use parking_lot::Mutex;
 
 use self::audit::AuditNotes;
 pub use self::token::PresentedToken;

@@ -10,7 +10,7 @@ mod sleepers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::future::ready;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use futures_util::StreamExt;
 use holdfast_api::latest::{RedisClients as OwnerConnections, RedisPortStatus};
 use holdfast_core::{LockName, RedisWaiter, RedisWaiters, covers_owner};
 use holdfast_replica::start::NodeReplica;
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
@@ -87,7 +88,7 @@ impl RedisClients {
         loop {
             tokio::time::sleep(REFRESH_INTERVAL).await;
             let answers = ask(replica, &Question::Waiters(None)).await;
-            let mut reported = lock(&self.reported);
+            let mut reported = self.reported.lock();
             reported.extend(answers.into_iter().map(|(node, waiters)| (node, (Instant::now(), waiters))));
             reported.retain(|_, (at, _)| at.elapsed() < FORGOTTEN_AFTER);
         }
@@ -96,7 +97,7 @@ impl RedisClients {
     /// The waiters of one lock, or of all. Those of other members are about a second old.
     pub(crate) fn waiters(&self, only: Option<&LockName>) -> RedisWaiters {
         let mut all = self.own_waiters(only);
-        for (at, waiters) in lock(&self.reported).values() {
+        for (at, waiters) in self.reported.lock().values() {
             for (name, waiters) in selected(waiters, only) {
                 let aged = |waiter: &RedisWaiter| RedisWaiter {
                     waiting_ms: waiter.waiting_ms + ms_since(*at),
@@ -231,8 +232,4 @@ fn selected<'a, V>(
 
 fn ms_since(at: Instant) -> u64 {
     at.elapsed().as_millis() as u64
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -6,13 +6,14 @@ use std::io::{self, Write};
 use std::net::IpAddr;
 use std::num::NonZeroU32;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use holdfast_access::TokenBucket;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
@@ -131,7 +132,7 @@ impl AuditLog {
     /// Queues the line of a refusal, unless its address causes too many of them.
     pub(crate) fn write_refusal(&self, event: &str, address: Option<IpAddr>, fields: impl FnOnce() -> Value) {
         let bucket = &self.by_address[self.hasher.hash_one(address) as usize % ADDRESS_BUCKETS];
-        let taken = bucket.lock().unwrap_or_else(PoisonError::into_inner).take(self.started.elapsed());
+        let taken = bucket.lock().take(self.started.elapsed());
         match taken {
             Ok(()) => self.write(event, Priority::Low, fields()),
             Err(_) => self.count_dropped(1),
@@ -140,7 +141,7 @@ impl AuditLog {
 
     /// Whether this is the first time that the log sees this. When its memory is full, it forgets everything.
     pub(crate) fn is_new(&self, what: impl Hash) -> bool {
-        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.seen.lock();
         if seen.len() >= SEEN_MAX {
             seen.clear();
         }

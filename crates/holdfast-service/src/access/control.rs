@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use holdfast_access::{Baseline, Policy, Rules, Section, TokenBucket};
 use holdfast_core::AccessPolicy;
 use holdfast_replica::start::NodeReplica;
 use holdfast_tls::TlsMode;
+use parking_lot::Mutex;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::sync::watch;
@@ -157,6 +158,6 @@ impl Revision {
     /// Counts a call against the rate limit of a section. The error is the time until the next call is accepted.
     pub(crate) fn count_call(&self, section: &Section) -> Result<(), Duration> {
         let Some(bucket) = self.buckets.get(&section.name) else { return Ok(()) };
-        bucket.lock().unwrap_or_else(PoisonError::into_inner).take(self.since.elapsed())
+        bucket.lock().take(self.since.elapsed())
     }
 }

@@ -229,9 +229,9 @@ impl Issuer {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Mutex;
     use std::sync::atomic::AtomicUsize;
 
+    use parking_lot::Mutex;
     use test_issuer::{SigningKey, key_set};
     use tokio::time::sleep;
 
@@ -248,14 +248,14 @@ mod tests {
 
     impl Source {
         fn publish(&self, keys: Option<&[&SigningKey]>) {
-            *self.document.lock().unwrap() = keys.map(key_set);
+            *self.document.lock() = keys.map(key_set);
         }
     }
 
     impl KeySource for Source {
         async fn load(&self, _: &str) -> Result<Vec<IssuerKey>, String> {
             self.loads.fetch_add(1, Relaxed);
-            let Some(document) = self.document.lock().unwrap().clone() else {
+            let Some(document) = self.document.lock().clone() else {
                 return std::future::pending().await;
             };
             Ok(IssuerKey::parse_set(document.as_bytes()).unwrap())

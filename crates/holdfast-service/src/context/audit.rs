@@ -1,6 +1,5 @@
 //! Decides which calls get an audit line, and counts refusals by caller.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering::Relaxed;
 
 use holdfast_access::ANYBODY;
@@ -80,7 +79,7 @@ impl RequestContext {
     }
 
     pub(crate) fn note(&self, change: impl FnOnce(&mut AuditNotes)) {
-        change(self.0.notes.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert_default());
+        change(self.0.notes.lock().get_or_insert_default());
     }
 }
 
@@ -100,7 +99,7 @@ impl Request {
 
     /// Writes the line of a call if it was refused, would be refused, or needs `operate` or `admin`.
     fn audit(&self, answer: Answer) {
-        let notes = self.notes.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let notes = self.notes.lock().take();
         let AuditNotes { would_refuse, is_privileged, holds_by_token, fields } =
             notes.map(|notes| *notes).unwrap_or_default();
         let refused = answer.and_then(Result::err).filter(|code| REFUSALS.contains(code));

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::Usage;
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
@@ -22,7 +23,7 @@ pub(crate) struct CallerCounter(Mutex<BTreeMap<(String, &'static str), u64>>);
 
 impl CallerCounter {
     pub(crate) fn count(&self, caller: &str, code: ErrorCode) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.0.lock();
         let mut key = (caller.to_owned(), code.as_str());
         if counts.len() >= CALLER_SERIES_MAX && !counts.contains_key(&key) {
             key.0 = OTHERS.into();
@@ -31,7 +32,7 @@ impl CallerCounter {
     }
 
     fn encode(&self, out: &mut MetricWriter<'_>, name: &str, help: &str) -> fmt::Result {
-        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let counts = self.0.lock().clone();
         out.counters(
             name,
             help,

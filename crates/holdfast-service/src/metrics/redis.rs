@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use holdfast_api::latest::RedisPortStatus;
@@ -13,6 +13,7 @@ use holdfast_core::keys::KeyUsage;
 use holdfast_redis::{Command, ErrorKind};
 use holdfast_replica::requests::Warning;
 use holdfast_replica::runtime::histogram::LatencyHistogram;
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
@@ -60,12 +61,12 @@ impl RedisMetrics {
 
     /// Counts a known command, whatever its answer.
     pub fn count_command(&self, command: &Command) {
-        lock(&self.commands).entry(command.name).or_default().0 += 1;
+        self.commands.lock().entry(command.name).or_default().0 += 1;
     }
 
     /// How often each command was sent, and how long it has run. Its wait for the commit does not count.
     pub fn commands(&self) -> BTreeMap<&'static str, (u64, Duration)> {
-        lock(&self.commands).clone()
+        self.commands.lock().clone()
     }
 
     /// The number of errors with each first word.
@@ -74,7 +75,7 @@ impl RedisMetrics {
     }
 
     pub(crate) fn count_run(&self, command: &Command, took: Duration) {
-        lock(&self.commands).entry(command.name).or_default().1 += took;
+        self.commands.lock().entry(command.name).or_default().1 += took;
     }
 
     pub(crate) fn count_heavy(&self) {
@@ -86,9 +87,9 @@ impl RedisMetrics {
         let at = ERRORS.iter().position(|known| Some(*known) == kind.code()).unwrap_or(ERRORS.len() - 1);
         self.errors[at].fetch_add(1, Relaxed);
         if ERRORS[at] == "OOM" {
-            *lock(&self.out_of_memory_at) = Some(Instant::now());
+            *self.out_of_memory_at.lock() = Some(Instant::now());
         } else if kind == ErrorKind::TooManyClients {
-            *lock(&self.client_refused_at) = Some(Instant::now());
+            *self.client_refused_at.lock() = Some(Instant::now());
         }
     }
 
@@ -97,7 +98,7 @@ impl RedisMetrics {
         let max = self.key_bytes_max.load(Relaxed);
         let percent = bytes.saturating_mul(100).checked_div(max).unwrap_or(0);
         let is_recent =
-            |at: &Mutex<Option<Instant>>| lock(at).is_some_and(|at| at.elapsed() < WARNING_DURATION);
+            |at: &Mutex<Option<Instant>>| at.lock().is_some_and(|at| at.elapsed() < WARNING_DURATION);
         let is_nearly_full = percent >= MEMORY_WARNING_PERCENT;
         let found = [
             (is_nearly_full && is_recent(&self.out_of_memory_at))
@@ -131,7 +132,7 @@ impl RedisMetrics {
     /// Counts a blocked client until the guard is dropped. The error is the limit that its caller has reached.
     pub(crate) fn block(&self, limited: Option<(&CallerName, u64)>) -> Result<impl Drop + use<'_>, u64> {
         if let Some((name, limit)) = limited {
-            let mut callers = lock(&self.blocked_by_caller);
+            let mut callers = self.blocked_by_caller.lock();
             let blocked = callers.entry(name.to_string()).or_default();
             if *blocked >= limit {
                 return Err(limit);
@@ -169,13 +170,9 @@ impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         self.0.blocked.fetch_sub(1, Relaxed);
         if let Some(name) = self.1.take() {
-            lock(&self.0.blocked_by_caller).entry(name).and_modify(|blocked| *blocked -= 1);
+            self.0.blocked_by_caller.lock().entry(name).and_modify(|blocked| *blocked -= 1);
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The values of one scrape.

@@ -1,12 +1,12 @@
 //! Reports the refusals that this node answers without a log entry, so that every node counts them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use holdfast_core::command::CountRefusals;
 use holdfast_core::{LockName, Owner, RefusalReport};
 use holdfast_replica::start::NodeReplica;
+use parking_lot::{Mutex, MutexGuard};
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// Most locks that one report names. With the longest names and labels it has 200 KiB.
@@ -55,7 +55,7 @@ impl Refusals {
     }
 
     fn unreported(&self) -> MutexGuard<'_, Unreported> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use holdfast_core::keys::KeyChange;
 use holdfast_lua::Engine;
 use holdfast_redis::{ErrorKind, Reply};
 use holdfast_replica::apply::KeyFeed;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 

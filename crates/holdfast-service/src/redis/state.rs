@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use holdfast_lua::Engine;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -109,7 +110,7 @@ impl fmt::Debug for RedisService {
 /// Whether a warning that was last logged at this time is due again. If so, it counts as logged.
 pub(super) fn is_warning_due(logged: &Mutex<Option<Instant>>) -> bool {
     const INTERVAL: Duration = Duration::from_secs(600);
-    let mut logged = logged.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut logged = logged.lock();
     let is_due = logged.is_none_or(|at| at.elapsed() >= INTERVAL);
     if is_due {
         *logged = Some(Instant::now());

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::BuildHasher;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use holdfast_core::keys::Key;
 use holdfast_core::{LockName, Owner, RedisWaiter, WaitMethod};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{lock, ms_since, selected};
+use super::{ms_since, selected};
 
 /// Two takes that are further apart are two attempts. A client that sleeps for 5 s between them fits.
 const PAUSE_MAX: Duration = Duration::from_secs(6);
@@ -69,7 +69,7 @@ struct Attempt {
 
 impl Pollers {
     pub(crate) fn refused(&self, name: &LockName, take: &RefusedTake, owner: &Owner, connection: u64) {
-        let Table { locks, len } = &mut *lock(&self.0);
+        let Table { locks, len } = &mut *self.0.lock();
         // A busy cache must leave room for the pollers of real locks.
         if take.blocker == Blocker::PlainKey && (locks.len() >= LOCKS_MAX / 4 || *len >= ATTEMPTS_MAX / 4) {
             return;
@@ -120,7 +120,7 @@ impl Pollers {
 
     /// The connection has got the lock, or has begun to sleep.
     pub(crate) fn stop(&self, key: &Key, connection: u64) {
-        let locks = &mut lock(&self.0).locks;
+        let locks = &mut self.0.lock().locks;
         if !locks.is_empty()
             && let Some(attempts) = locks.get_mut(&key.display_name())
         {
@@ -129,7 +129,7 @@ impl Pollers {
     }
 
     pub(crate) fn prune(&self) {
-        let Table { locks, len } = &mut *lock(&self.0);
+        let Table { locks, len } = &mut *self.0.lock();
         let now = Instant::now();
         locks.retain(|_, attempts| {
             attempts.retain(|_, attempt| now - attempt.last_at <= PAUSE_MAX);
@@ -145,7 +145,7 @@ impl Pollers {
         sleeps: impl Fn(&LockName, &Owner) -> bool,
     ) -> Vec<(LockName, RedisWaiter)> {
         let mut waiters = Vec::new();
-        for (name, attempts) in selected(&lock(&self.0).locks, only) {
+        for (name, attempts) in selected(&self.0.lock().locks, only) {
             for Attempt { owner, takes, first_at, last_at, pause, .. } in attempts.values() {
                 let is_polling = *takes > 1 && last_at.elapsed() < 2 * *pause + GRACE;
                 if is_polling && (*takes > TAKES_BEFORE_SLEEP || !sleeps(name, owner)) {

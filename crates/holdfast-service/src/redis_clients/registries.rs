@@ -5,15 +5,16 @@
 //! look like one, so the count is a guess. A forced end wakes all that were refused.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::keys::Key;
 use holdfast_core::{Fence, LockName, Owner, RedisWaiter, WaitMethod};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{RefusedTake, lock, ms_since, selected};
+use super::{RefusedTake, ms_since, selected};
 
 /// Takes that are closer together are one burst.
 const BURST_GAP: Duration = Duration::from_millis(50);
@@ -118,7 +119,7 @@ impl Attempt {
 
 impl Registries {
     pub(crate) fn subscribed(&self, new: Registry) -> Arc<Registry> {
-        let registries = &mut lock(&self.0).registries;
+        let registries = &mut self.0.lock().registries;
         for (known, subscribed_at) in registries.iter_mut() {
             if let Some(known) = known.upgrade().filter(|known| **known == new) {
                 *subscribed_at = Some(Instant::now());
@@ -141,7 +142,7 @@ impl Registries {
         connection: u64,
     ) -> bool {
         let Some(token) = take.token else { return false };
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         let Some((registry, follows_subscription)) = table.registry_of(owner, &take.key) else {
             return false;
         };
@@ -168,7 +169,7 @@ impl Registries {
     }
 
     pub(crate) fn granted(&self, key: &Key, connection: u64) {
-        let locks = &mut lock(&self.0).attempts;
+        let locks = &mut self.0.lock().attempts;
         if !locks.is_empty()
             && let Some(attempts) = locks.get_mut(&key.display_name())
         {
@@ -178,7 +179,7 @@ impl Registries {
 
     /// What a release of these locks would publish to the registries that they have refused.
     pub(crate) fn release_messages(&self, forced: &BTreeSet<LockName>) -> BTreeSet<ReleaseMessage> {
-        let table = lock(&self.0);
+        let table = self.0.lock();
         let attempts = forced.iter().filter_map(|name| table.attempts.get(name)).flat_map(BTreeMap::values);
         attempts
             .filter_map(|attempt| Some(attempt.registry.upgrade()?.release_message(&attempt.key)))
@@ -187,12 +188,12 @@ impl Registries {
 
     /// The locks whose holds [`Self::review`] needs to know.
     pub(crate) fn locks_to_review(&self) -> Vec<LockName> {
-        lock(&self.0).attempts.keys().cloned().collect()
+        self.0.lock().attempts.keys().cloned().collect()
     }
 
     /// Forgets the attempts whose subscription or hold is over.
     pub(crate) fn review(&self, holds: &[(LockName, Option<Fence>)]) {
-        let Table { registries, attempts, len } = &mut *lock(&self.0);
+        let Table { registries, attempts, len } = &mut *self.0.lock();
         registries.retain(|(registry, _)| registry.strong_count() > 0);
         for (name, hold) in holds {
             let Some(attempts) = attempts.get_mut(name) else { continue };
@@ -207,7 +208,7 @@ impl Registries {
 
     pub(super) fn waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
         let mut waiters = Vec::new();
-        for (name, attempts) in selected(&lock(&self.0).attempts, only) {
+        for (name, attempts) in selected(&self.0.lock().attempts, only) {
             for attempt in attempts.values().filter(|attempt| attempt.is_asleep()) {
                 let Some(registry) = attempt.registry.upgrade() else { continue };
                 let waiter = RedisWaiter {

@@ -1,14 +1,15 @@
 //! The clients of this node that block on a list, or subscribe to a channel, until a lock is released.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_core::keys::Key;
 use holdfast_core::{Fence, LockName, Owner, RedisWaiter, WaitMethod};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{lock, ms_since, selected};
+use super::{ms_since, selected};
 
 /// A sleep that begins later than this after a refusal has nothing to do with it.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
@@ -125,7 +126,7 @@ pub(crate) struct Sleeping {
 
 impl Sleepers {
     pub(crate) fn refused(&self, name: &LockName, key: &Key, owner: &Owner, connection: u64) {
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         let at = Instant::now();
         table.refusals.truncate(RECENT_MAX - 1);
         table.refusals.push_front(Refusal {
@@ -151,7 +152,7 @@ impl Sleepers {
 
     /// The connection has got the lock, so its next sleep is no part of this wait.
     pub(crate) fn granted(&self, key: &Key, connection: u64) {
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         table.refusals.retain(|refusal| refusal.connection != connection || refusal.key != *key);
         table.ended.retain(|ended| ended.connection != connection || ended.key != *key);
     }
@@ -164,7 +165,7 @@ impl Sleepers {
         connection: u64,
         wake: impl Fn() + Send + 'static,
     ) -> Option<Sleeping> {
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         table.prune();
         let (key, evidence) = table.lock_of(signal, owner, connection)?;
         let own = table.refusals.iter_mut().find(|refusal| refusal.key == key && refusal.owner == *owner);
@@ -189,7 +190,7 @@ impl Sleepers {
 
     /// Wakes those who sleep for these locks, or are about to.
     pub(crate) fn wake(&self, forced: &BTreeSet<LockName>) {
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         for refusal in &mut table.refusals {
             refusal.is_forced |= forced.contains(&refusal.key.display_name());
         }
@@ -199,7 +200,7 @@ impl Sleepers {
 
     /// The locks whose holds [`Self::review`] needs to know.
     pub(crate) fn locks_to_review(&self) -> Vec<LockName> {
-        let table = lock(&self.0);
+        let table = self.0.lock();
         let is_guess =
             |sleeper: &Sleeper| matches!(sleeper.evidence, Evidence::Refusal(_) | Evidence::List { .. });
         let locks = table.locks.iter().filter(|(_, sleepers)| sleepers.values().any(is_guess));
@@ -208,7 +209,7 @@ impl Sleepers {
 
     /// Stops counting the sleepers whose only evidence is a refusal by a hold that is over.
     pub(crate) fn review(&self, holds: Vec<(LockName, Option<Fence>)>) {
-        let mut table = lock(&self.0);
+        let mut table = self.0.lock();
         table.prune();
         for (name, hold) in holds {
             for sleeper in table.locks.get_mut(&name).into_iter().flat_map(BTreeMap::values_mut) {
@@ -226,7 +227,7 @@ impl Sleepers {
 
     pub(super) fn waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
         let mut waiters = Vec::new();
-        for (name, sleepers) in selected(&lock(&self.0).locks, only) {
+        for (name, sleepers) in selected(&self.0.lock().locks, only) {
             for Sleeper { owner, method, since, .. } in sleepers.values().filter(|it| it.is_waiting()) {
                 let waiter =
                     RedisWaiter { owner: owner.clone(), method: *method, waiting_ms: ms_since(*since) };
@@ -266,7 +267,7 @@ impl Table {
 
 impl Drop for Sleeping {
     fn drop(&mut self) {
-        let mut table = lock(&self.sleepers.0);
+        let mut table = self.sleepers.0.lock();
         let name = self.key.display_name();
         let Some(sleepers) = table.locks.get_mut(&name) else { return };
         let sleeper = sleepers.remove(&self.id);

@@ -1,11 +1,12 @@
 //! Whether the client of a connection is still there. No lock is taken for one that has gone, and its releases still run.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use holdfast_core::keys::Key;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// A node that shuts down waits for the release of so many keys of each connection.
@@ -90,6 +91,6 @@ impl ClientLiveness {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

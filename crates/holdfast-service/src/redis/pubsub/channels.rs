@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use holdfast_core::keys::Key;
 use holdfast_core::{CallerName, work};
 use holdfast_redis::{REPLY_BYTES_MAX, Reply, glob_matches_within};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
 use super::mailbox::Mailbox;
@@ -213,7 +214,7 @@ impl Channels {
     }
 
     fn topics(&self) -> MutexGuard<'_, [BTreeMap<Bytes, Subscriptions>; 2]> {
-        self.topics.lock().unwrap_or_else(PoisonError::into_inner)
+        self.topics.lock()
     }
 }
 
@@ -321,7 +322,7 @@ impl Subscriber {
     /// Changes the number of its caller's subscriptions, and returns it.
     fn count_for_caller(&self, change: isize) -> usize {
         let Some((caller, _)) = &self.quota else { return 0 };
-        let mut counts = self.channels.by_caller.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.channels.by_caller.lock();
         let count = counts.remove(caller).unwrap_or(0).saturating_add_signed(change);
         counts.extend((count > 0).then(|| (caller.clone(), count)));
         count

@@ -1,10 +1,11 @@
 //! The messages that wait for one subscriber.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use holdfast_redis::Reply;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// The most bytes of messages that wait for one subscriber.
@@ -66,7 +67,7 @@ impl Mailbox {
     }
 
     fn backlog(&self) -> MutexGuard<'_, Backlog> {
-        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+        self.backlog.lock()
     }
 }
 

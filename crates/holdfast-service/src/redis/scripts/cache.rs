@@ -1,10 +1,10 @@
 //! The scripts that this node knows, by their hash.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use holdfast_lua::{Script, sha1_hex};
+use parking_lot::{Mutex, MutexGuard};
 
 /// How many scripts a node keeps. The one that was unused for longest makes room.
 const SCRIPTS_MAX: usize = 1_000;
@@ -79,7 +79,7 @@ impl ScriptCache {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

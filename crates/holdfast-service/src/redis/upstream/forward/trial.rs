@@ -3,7 +3,7 @@
 //! That shows which keys it uses, whether the caller has the rights for them, and whether the port could run it. A script
 //! takes only the branches of a free lock there, so its text is searched too.
 
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use holdfast_core::keys::{Draft, Effect, KEY_BYTES_DEFAULT, Key};
@@ -14,6 +14,7 @@ use holdfast_redis::{
     execute,
 };
 use holdfast_replica::requests::KeyCall;
+use parking_lot::Mutex;
 
 use super::gate::not_done;
 use super::router::Router;
@@ -99,10 +100,7 @@ impl Router<'_> {
 
     fn recording(&self, accesses: Accesses, check: Option<Arc<CommandCheck>>) -> Environment {
         let rights = move |access, name: &[u8]| {
-            accesses
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .push((access, Bytes::copy_from_slice(name)));
+            accesses.lock().push((access, Bytes::copy_from_slice(name)));
             check.as_ref().is_none_or(|check| check.allows(access, name))
         };
         Environment { rights: Arc::new(rights), may_flush: true, ..self.redis.environment(0) }
@@ -239,7 +237,7 @@ impl<'a> Tried<'a> {
         }
         self.takes = draft.taken().next().is_some();
         self.has_effects |= draft.has_effects();
-        for (access, name) in accesses.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        for (access, name) in accesses.lock().drain(..) {
             match access {
                 // In another branch, a script may write what it has read.
                 Access::Read if self.request.command.kind != Kind::Script => self.read.push(name),

@@ -1,14 +1,15 @@
 //! The parts that a node's connections, switches and background work share.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use holdfast_core::upstream::{Phase, Server, Stage, UpstreamState};
 use holdfast_redis::{Protocol, REDIS_VERSION};
 use holdfast_replica::requests::{Consistency, Unanswered};
 use holdfast_replica::start::NodeReplica;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::observation::Observation;
 use super::strays::Strays;
@@ -192,7 +193,7 @@ impl Upstream {
     }
 
     pub(crate) fn local(&self) -> MutexGuard<'_, Local> {
-        self.local.lock().unwrap_or_else(PoisonError::into_inner)
+        self.local.lock()
     }
 }
 
