@@ -15,6 +15,7 @@ mod metrics;
 mod operation;
 mod operations;
 mod overview;
+mod question;
 pub mod redis;
 mod redis_clients;
 mod service;

@@ -13,14 +13,11 @@ use std::future::ready;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use holdfast_api::latest::{RedisClients as OwnerConnections, RedisPortStatus};
 use holdfast_core::{LockName, RedisWaiter, RedisWaiters, covers_owner};
 use holdfast_replica::start::NodeReplica;
 use parking_lot::Mutex;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use self::pollers::Pollers;
@@ -30,9 +27,8 @@ pub(crate) use self::registries::{Registry, ReleaseMessage};
 use self::sleepers::Sleepers;
 pub(crate) use self::sleepers::{Signal, Sleeping};
 use crate::metrics::RedisMetrics;
+use crate::question::{Payload, Question};
 
-/// The first byte of these questions. No other question of the Redis port begins with it.
-const TAG: u8 = 0x7f;
 const TIMEOUT: Duration = Duration::from_millis(500);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The waiters of a member that does not answer are forgotten after this time.
@@ -44,16 +40,14 @@ const OWNERS_MAX: usize = 100;
 /// Lists the open connections of this node, one item for each.
 pub(crate) type ListConnections = Box<dyn Fn() -> Vec<OwnerConnections> + Send + Sync>;
 
-/// The order of the variants is the encoding: append, never insert or reorder.
-#[derive(Serialize, Deserialize)]
-enum Question {
-    /// Answered with the [`RedisWaiters`] of one lock, or of all.
-    Waiters(Option<LockName>),
-    /// Answered with a [`PortReport`].
-    Port,
-    /// The number of connections that this owner covers.
-    Connections(String),
-}
+/// The waiters of one lock, or of all.
+const WAITERS: Question<RedisClients, Option<LockName>, RedisWaiters> =
+    Question::new(&[0x7f, 0], |clients, only| by_lock(longest(clients.own_waiters(only.as_ref()))));
+const PORT: Question<RedisClients, (), PortReport> =
+    Question::new(&[0x7f, 1], |clients, ()| clients.own_port());
+/// The number of connections that this owner covers.
+const CONNECTIONS: Question<RedisClients, String, u64> =
+    Question::new(&[0x7f, 2], |clients, owner| clients.own_connections_of(&owner));
 
 /// A member's port, and its owners with the most connections.
 type PortReport = Option<(RedisPortStatus, Vec<OwnerConnections>)>;
@@ -87,7 +81,7 @@ impl RedisClients {
     pub(crate) async fn follow_members(&self, replica: &NodeReplica) {
         loop {
             tokio::time::sleep(REFRESH_INTERVAL).await;
-            let answers = ask(replica, &Question::Waiters(None)).await;
+            let answers = ask(replica, WAITERS, &None).await;
             let mut reported = self.reported.lock();
             reported.extend(answers.into_iter().map(|(node, waiters)| (node, (Instant::now(), waiters))));
             reported.retain(|_, (at, _)| at.elapsed() < FORGOTTEN_AFTER);
@@ -112,7 +106,7 @@ impl RedisClients {
     /// The waiters of one lock, as the members report them now.
     pub(crate) async fn current_waiters(&self, replica: &NodeReplica, name: &LockName) -> RedisWaiters {
         let mut all = self.own_waiters(Some(name));
-        for (_, waiters) in ask::<RedisWaiters>(replica, &Question::Waiters(Some(name.clone()))).await {
+        for (_, waiters) in ask(replica, WAITERS, &Some(name.clone())).await {
             all.extend(waiters.into_values().flatten().map(|waiter| (name.clone(), waiter)));
         }
         by_lock(all)
@@ -120,7 +114,7 @@ impl RedisClients {
 
     /// The ports of the members that answer, and the owners with the most connections.
     pub(crate) async fn ports(&self, replica: &NodeReplica) -> (Vec<RedisPortStatus>, Vec<OwnerConnections>) {
-        let mut reports = ask::<PortReport>(replica, &Question::Port).await;
+        let mut reports = ask(replica, PORT, &()).await;
         reports.insert(self.node_id, self.own_port());
         let (nodes, owners): (Vec<_>, Vec<_>) = reports.into_values().flatten().unzip();
         (nodes, by_owner(owners.concat()))
@@ -128,17 +122,15 @@ impl RedisClients {
 
     /// The open connections that an owner covers, at the members that answer.
     pub(crate) async fn connections_of(&self, replica: &NodeReplica, owner: &str) -> u64 {
-        let others = ask::<u64>(replica, &Question::Connections(owner.into())).await;
+        let others = ask(replica, CONNECTIONS, &owner.into()).await;
         self.own_connections_of(owner) + others.values().sum::<u64>()
     }
 
-    /// None if the question is not one of this module.
-    pub(crate) fn answer(&self, question: &[u8]) -> Option<Bytes> {
-        Some(match postcard::from_bytes(question.strip_prefix(&[TAG])?).ok()? {
-            Question::Waiters(only) => encode(&by_lock(longest(self.own_waiters(only.as_ref())))),
-            Question::Port => encode(&self.own_port()),
-            Question::Connections(owner) => encode(&self.own_connections_of(&owner)),
-        })
+    /// Begins to answer the other members.
+    pub(crate) fn answer_members(self: &Arc<Self>, replica: &NodeReplica) {
+        WAITERS.serve(replica, self);
+        PORT.serve(replica, self);
+        CONNECTIONS.serve(replica, self);
     }
 
     fn own_waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
@@ -171,14 +163,13 @@ impl fmt::Debug for RedisClients {
 }
 
 /// The answers that arrive in time. A member without a Redis port, or with an older program, gives none.
-async fn ask<T: DeserializeOwned>(replica: &NodeReplica, question: &Question) -> BTreeMap<u64, T> {
-    let decode = |(node, answer): (u64, Option<Bytes>)| Some((node, postcard::from_bytes(&answer?).ok()?));
-    let answers = replica.ask_peers(encode(&(TAG, question)), TIMEOUT, &BTreeSet::new());
-    answers.filter_map(|answer| ready(decode(answer))).collect().await
-}
-
-pub(crate) fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_allocvec(message).expect("these types have an encoding").into()
+async fn ask<Q: Payload, A: Payload>(
+    replica: &NodeReplica,
+    question: Question<RedisClients, Q, A>,
+    argument: &Q,
+) -> BTreeMap<u64, A> {
+    let answers = question.ask(replica, argument, TIMEOUT, &BTreeSet::new());
+    answers.filter_map(|(node, answer)| ready(answer.ok().map(|answer| (node, answer)))).collect().await
 }
 
 /// The longest waits that fit into a report.

@@ -48,8 +48,7 @@ impl RedisService {
         service.replica.on_key_changes(Arc::new(move |item| feed.report(item)));
         service.redis_metrics.set_key_bytes_max(options.key_bytes_max);
         let replica = service.replica.clone();
-        let clients = service.redis_clients.clone();
-        replica.answer_peers(Arc::new(move |question| clients.answer(question).unwrap_or_default()));
+        service.redis_clients.answer_members(&replica);
         let engine = Engine::start()?;
         Ok(Arc::new_cyclic(|this| Self {
             this: this.clone(),

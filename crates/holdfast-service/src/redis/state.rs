@@ -77,7 +77,7 @@ impl RedisService {
 
     /// What Sentinel clients are told about this node.
     pub fn addresses(&self) -> &RedisAddresses {
-        &self.options.addresses
+        &self.peers.own
     }
 
     /// Whether this is a node of a development cluster.

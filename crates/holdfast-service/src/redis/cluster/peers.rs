@@ -12,14 +12,13 @@ use holdfast_core::keys::Key;
 use holdfast_redis::CHANNEL_LEN_MAX;
 use holdfast_replica::start::NodeReplica;
 use parking_lot::{Mutex, MutexGuard};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use crate::question::{NoAnswer, Payload, Question};
 use crate::redis::pubsub::channels::{Channels, Topic};
 use crate::redis::scripts::cache::ScriptCache;
 use crate::redis::waiters::key_listeners::{KeyListeners, Ticket};
-use crate::redis_clients::encode;
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// The most work with which the patterns are compared for one question.
@@ -48,29 +47,36 @@ pub struct MemberPort {
     pub is_up: bool,
 }
 
-/// The order of the variants is the encoding: append, never insert or reorder.
-#[derive(Serialize, Deserialize)]
-enum Question {
-    /// Answered with [`RedisAddresses`].
-    Addresses,
-    /// The text of the script with this hash, if any.
-    Script(Vec<u8>),
-    /// Whether the member has the script of each hash.
-    HasScripts(Vec<Vec<u8>>),
-    LoadScript(Vec<u8>),
-    FlushScripts,
-    /// The ticket of the member's first waiter for this list, if any.
-    FirstWaiter(Key),
-    /// The number of subscribers of each channel. Programs before cluster version 4 do not know this and the next ones.
-    Subscribers(Vec<Vec<u8>>),
-    /// The number of subscriptions that a message on each channel reaches.
-    Receivers(Vec<Vec<u8>>),
-    /// The channels or patterns that match a pattern; none if they are too many.
-    Names(Topic, Vec<u8>),
-}
+/// Hashes of scripts, channels or patterns.
+type Names = Vec<Vec<u8>>;
+
+const ADDRESSES: Question<RedisAddresses, (), RedisAddresses> = Question::new(&[0], |own, ()| own.clone());
+/// The text of the script with this hash.
+const SCRIPT: Question<ScriptCache, Vec<u8>, Option<Vec<u8>>> =
+    Question::new(&[1], |scripts, sha| scripts.get(&sha).map(|known| known.text().to_vec()));
+const HAS_SCRIPTS: Question<ScriptCache, Names, Vec<bool>> =
+    Question::new(&[2], |scripts, hashes| hashes.iter().map(|sha| scripts.get(sha).is_some()).collect());
+const LOAD_SCRIPT: Question<ScriptCache, Vec<u8>, ()> =
+    Question::new(&[3], |scripts, text| scripts.add_text(text.into()));
+const FLUSH_SCRIPTS: Question<ScriptCache, (), ()> = Question::new(&[4], |scripts, ()| scripts.clear());
+const FIRST_WAITER: Question<KeyListeners, Key, Option<Ticket>> =
+    Question::new(&[5], |listeners, list| listeners.first_waiter(&list));
+/// The number of subscribers of each channel. Programs before cluster version 4 do not know this and the next ones.
+const SUBSCRIBERS: Question<Channels, Names, Vec<usize>> =
+    Question::new(&[6], |channels, names| channels.subscribers_of(&names));
+/// The number of subscriptions that a message on each channel reaches.
+const RECEIVERS: Question<Channels, Names, Vec<usize>> = Question::new(&[7], |channels, names| {
+    let mut work_left = COUNTING_WORK_MAX;
+    names.iter().map(|name| channels.receivers(name, &mut work_left)).collect()
+});
+/// The channels or patterns that match a pattern; none if they are too many.
+const NAMES: Question<Channels, (Topic, Vec<u8>), Option<Names>> =
+    Question::new(&[8], |channels, (topic, pattern)| channels.names(topic, &pattern));
 
 pub(crate) struct Peers {
     replica: NodeReplica,
+    /// What Sentinel clients are told about this node.
+    pub(crate) own: Arc<RedisAddresses>,
     directory: Mutex<Directory>,
 }
 
@@ -90,51 +96,34 @@ impl Peers {
         listeners: Arc<KeyListeners>,
         channels: Arc<Channels>,
     ) -> Self {
-        replica.answer_peers(Arc::new(move |question| match postcard::from_bytes(question) {
-            Ok(Question::Addresses) => encode(&own),
-            Ok(Question::Script(sha)) => encode(&scripts.get(&sha).map(|known| known.text().to_vec())),
-            Ok(Question::HasScripts(hashes)) => {
-                encode(&hashes.iter().map(|sha| scripts.get(sha).is_some()).collect::<Vec<_>>())
-            }
-            Ok(Question::LoadScript(text)) => {
-                scripts.add_text(text.into());
-                Bytes::new()
-            }
-            Ok(Question::FlushScripts) => {
-                scripts.clear();
-                Bytes::new()
-            }
-            Ok(Question::FirstWaiter(key)) => encode(&listeners.first_waiter(&key)),
-            Ok(Question::Subscribers(names)) => encode(&channels.subscribers_of(&names)),
-            Ok(Question::Receivers(names)) => {
-                let mut work_left = COUNTING_WORK_MAX;
-                encode(&names.iter().map(|name| channels.receivers(name, &mut work_left)).collect::<Vec<_>>())
-            }
-            Ok(Question::Names(topic, pattern)) => encode(&channels.names(topic, &pattern)),
-            Err(_) => Bytes::new(),
-        }));
-        Self { replica, directory: Mutex::default() }
+        let own = Arc::new(own);
+        ADDRESSES.serve(&replica, &own);
+        SCRIPT.serve(&replica, &scripts);
+        HAS_SCRIPTS.serve(&replica, &scripts);
+        LOAD_SCRIPT.serve(&replica, &scripts);
+        FLUSH_SCRIPTS.serve(&replica, &scripts);
+        FIRST_WAITER.serve(&replica, &listeners);
+        SUBSCRIBERS.serve(&replica, &channels);
+        RECEIVERS.serve(&replica, &channels);
+        NAMES.serve(&replica, &channels);
+        Self { replica, own, directory: Mutex::default() }
     }
 
     pub(crate) async fn share_script(&self, text: &[u8]) {
-        self.ask::<()>(&Question::LoadScript(text.into())).count().await;
+        self.ask(LOAD_SCRIPT, &text.into()).count().await;
     }
 
     pub(crate) async fn flush_scripts(&self) {
-        self.ask::<()>(&Question::FlushScripts).count().await;
+        self.ask(FLUSH_SCRIPTS, &()).count().await;
     }
 
     pub(crate) async fn fetch_script(&self, sha: &[u8]) -> Option<Bytes> {
-        self.ask::<Option<Vec<u8>>>(&Question::Script(sha.into()))
-            .filter_map(ready)
-            .next()
-            .await
-            .map(Bytes::from)
+        self.ask(SCRIPT, &sha.into()).filter_map(ready).next().await.map(Bytes::from)
     }
 
     /// Sets the flag of each hash whose script another member has.
     pub(crate) async fn find_scripts(&self, hashes: Vec<Vec<u8>>, exist: &mut [bool]) {
-        let mut answers = self.ask::<Vec<bool>>(&Question::HasScripts(hashes));
+        let mut answers = self.ask(HAS_SCRIPTS, &hashes);
         while let Some(answer) = answers.next().await {
             exist.iter_mut().zip(answer).for_each(|(exists, there)| *exists |= there);
         }
@@ -142,7 +131,7 @@ impl Peers {
 
     /// The earliest waiter for this list at the members that answer.
     pub(crate) async fn first_waiter(&self, key: &Key) -> Option<Ticket> {
-        let firsts: Vec<_> = self.ask::<Option<Ticket>>(&Question::FirstWaiter(key.clone())).collect().await;
+        let firsts: Vec<_> = self.ask(FIRST_WAITER, key).collect().await;
         firsts.into_iter().flatten().min()
     }
 
@@ -152,7 +141,7 @@ impl Peers {
             channel.truncate(CHANNEL_LEN_MAX); // A message on a longer one is refused anyway.
         }
         let none = vec![0; channels.len()];
-        add_up(none, self.ask::<Vec<usize>>(&Question::Receivers(channels)).collect().await)
+        add_up(none, self.ask(RECEIVERS, &channels).collect().await)
     }
 
     /// Adds the subscribers of each channel at all other members. The error is a member that gave no answer.
@@ -161,28 +150,25 @@ impl Peers {
         channels: Vec<Vec<u8>>,
         own: Vec<usize>,
     ) -> Result<Vec<usize>, u64> {
-        Ok(add_up(own, self.ask_all(&Question::Subscribers(channels)).await?))
+        Ok(add_up(own, self.ask_all(SUBSCRIBERS, &channels).await?))
     }
 
     /// See [`Channels::names`]. The error is a member that gave no answer.
     pub(crate) async fn names(&self, topic: Topic, pattern: &[u8]) -> Result<Vec<Option<Vec<Vec<u8>>>>, u64> {
-        self.ask_all(&Question::Names(topic, pattern.into())).await
+        self.ask_all(NAMES, &(topic, pattern.into())).await
     }
 
     /// Asks all members for their addresses.
     pub(crate) async fn refresh(&self) {
-        let (asked, mut answers) =
-            (Instant::now(), self.replica.ask_peers(encode(&Question::Addresses), TIMEOUT, &BTreeSet::new()));
+        let asked = Instant::now();
+        let mut answers = ADDRESSES.ask(&self.replica, &(), TIMEOUT, &BTreeSet::new());
         while let Some((node, answer)) = answers.next().await {
             let mut directory = self.directory();
-            match answer.is_none() && asked.elapsed() >= TIMEOUT / 2 {
-                true => directory.silent.insert(node),
-                false => directory.silent.remove(&node),
-            };
-            if let Some(answer) = answer {
-                directory
-                    .addresses
-                    .insert(node, (postcard::from_bytes(&answer).unwrap_or_default(), Instant::now()));
+            directory.silent.remove(&node);
+            if answer != Err(NoAnswer::Silent) {
+                directory.addresses.insert(node, (answer.unwrap_or_default(), Instant::now()));
+            } else if asked.elapsed() >= TIMEOUT / 2 {
+                directory.silent.insert(node);
             }
         }
         self.directory().addresses.retain(|_, (_, seen)| seen.elapsed() < FORGOTTEN_AFTER);
@@ -210,22 +196,29 @@ impl Peers {
     }
 
     /// The answers that arrive in time. A member without a Redis port gives none.
-    fn ask<T: DeserializeOwned>(&self, question: &Question) -> impl Stream<Item = T> + Unpin + use<T> {
+    fn ask<S: Send + Sync + 'static, Q: Payload, A: Payload>(
+        &self,
+        question: Question<S, Q, A>,
+        argument: &Q,
+    ) -> impl Stream<Item = A> + Unpin + use<S, Q, A> {
         let silent = self.directory().silent.clone();
-        let answers = self.replica.ask_peers(encode(question), TIMEOUT, &silent);
-        answers.filter_map(|(_, answer)| ready(answer.and_then(|answer| postcard::from_bytes(&answer).ok())))
+        question.ask(&self.replica, argument, TIMEOUT, &silent).filter_map(|(_, answer)| ready(answer.ok()))
     }
 
     /// The answers of all members that have a Redis port. The error is a member that gave none.
-    async fn ask_all<T: DeserializeOwned>(&self, question: &Question) -> Result<Vec<T>, u64> {
+    async fn ask_all<Q: Payload, A: Payload>(
+        &self,
+        question: Question<Channels, Q, A>,
+        argument: &Q,
+    ) -> Result<Vec<A>, u64> {
         let all_understand = self.replica.cluster_version() >= ClusterVersion::FOURTH;
-        let mut answers = self.replica.ask_peers(encode(question), 2 * TIMEOUT, &BTreeSet::new());
+        let mut answers = question.ask(&self.replica, argument, 2 * TIMEOUT, &BTreeSet::new());
         let mut all = Vec::new();
         while let Some((node, answer)) = answers.next().await {
-            match postcard::from_bytes(&answer.ok_or(node)?) {
+            match answer {
                 Ok(answer) => all.push(answer),
                 // An older program answers like a member without a Redis port.
-                Err(_)
+                Err(NoAnswer::NotUnderstood)
                     if all_understand || self.addresses_of(node).is_some_and(|its| its.redis.is_none()) => {}
                 Err(_) => return Err(node),
             }

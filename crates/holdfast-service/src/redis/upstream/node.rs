@@ -9,7 +9,7 @@ mod strays;
 mod traffic;
 
 pub use self::health::{UPSTREAM_WARNINGS, UpstreamMetrics};
-pub(super) use self::members::{Question, Reports};
+pub(super) use self::members::{BEGIN_GENERATION, EXPLAIN, IS_READY, OBSERVE, Reports};
 pub(super) use self::state::Counted;
 pub use self::state::Upstream;
 pub(super) use self::traffic::kind_of;

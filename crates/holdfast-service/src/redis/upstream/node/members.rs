@@ -1,37 +1,42 @@
 //! What the members ask each other about the move, outside the log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::StreamExt;
 use holdfast_core::upstream::{Phase, Server, Traffic};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::observation::Observation;
 use super::state::Upstream;
+use crate::question::{Payload, Question};
 use crate::redis::upstream::server::{Identity, Write};
 
-/// The first byte of these questions, which tells them from those of the other handlers.
-const TAG: u8 = 0x7e;
 const TIMEOUT: Duration = Duration::from_millis(750);
 
-/// The order of the variants is the encoding: append, never insert or reorder.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum Question {
-    /// Answered with a [`Report`].
-    Report,
-    /// Whether the member has applied the pause of this revision, and is ready for the copy.
-    IsReady(u64),
-    /// Record for this long what the forwarded commands do.
-    Observe(Duration),
-    /// How often the member's commands may have made each of these writes.
-    Explain(Vec<Write>),
-    /// From now on, notes belong to this generation of the traffic.
-    BeginGeneration(u64),
-}
+const REPORT: Question<Upstream, (), Report> = Question::new(&[0x7e, 0], |upstream, ()| upstream.report());
+/// Whether the member has applied the pause of this revision, and is ready for the copy.
+pub(crate) const IS_READY: Question<Upstream, u64, bool> = Question::new(&[0x7e, 1], Upstream::is_ready);
+/// Record for this long what the forwarded commands do.
+pub(crate) const OBSERVE: Question<Upstream, Duration, bool> = Question::new(&[0x7e, 2], |upstream, span| {
+    upstream.local().observation.get_or_insert_with(Observation::new).last_for(span);
+    true
+});
+/// How often the member's commands may have made each of these writes.
+pub(crate) const EXPLAIN: Question<Upstream, Vec<Write>, Vec<u64>> =
+    Question::new(&[0x7e, 3], |upstream, writes| {
+        let local = upstream.local();
+        let own = |write| local.observation.as_ref().map_or(0, |observation| observation.explains(write));
+        writes.iter().map(own).collect()
+    });
+/// From now on, notes belong to this generation of the traffic.
+pub(crate) const BEGIN_GENERATION: Question<Upstream, u64, bool> =
+    Question::new(&[0x7e, 4], |upstream, generation| {
+        upstream.local().notes.begin_generation(generation);
+        true
+    });
 
 /// What a member says about itself.
 #[derive(Serialize, Deserialize)]
@@ -94,52 +99,37 @@ impl Upstream {
     /// The `skipped` members count as silent.
     pub(crate) async fn reports(&self, skipped: &BTreeSet<u64>) -> Reports {
         let mut silent = skipped.clone();
-        let mut by_node = self.ask::<Report>(&Question::Report, &mut silent).await;
+        let mut by_node = self.ask(REPORT, (), &mut silent).await;
         by_node.retain(|_, report| report.has_port);
         Reports { by_node, silent }
     }
 
     /// Asks this node, and all members that are not `silent`. Those that give no answer are added there.
-    pub(crate) async fn ask<T: DeserializeOwned>(
+    pub(crate) async fn ask<Q: Payload, A: Payload>(
         &self,
-        question: &Question,
+        question: Question<Self, Q, A>,
+        argument: Q,
         silent: &mut BTreeSet<u64>,
-    ) -> BTreeMap<u64, T> {
-        let question = encode(&(TAG, question));
-        let mut encoded: Vec<_> = self.replica().ask_peers(question.clone(), TIMEOUT, silent).collect().await;
-        encoded.push((self.service.node_id(), Some(self.answer(&question))));
+    ) -> BTreeMap<u64, A> {
+        let mut others = question.ask(self.replica(), &argument, TIMEOUT, silent);
         let mut answers = BTreeMap::new();
-        for (node, answer) in encoded {
-            if let Some(answer) = answer.and_then(|answer| postcard::from_bytes(&answer).ok()) {
+        while let Some((node, answer)) = others.next().await {
+            if let Ok(answer) = answer {
                 answers.insert(node, answer);
             } else {
                 silent.insert(node);
             }
         }
+        answers.insert(self.service.node_id(), question.answer(self, argument));
         answers
     }
 
-    pub(super) fn answer(&self, question: &[u8]) -> Bytes {
-        let [TAG, question @ ..] = question else { return Bytes::new() };
-        match postcard::from_bytes(question) {
-            Ok(Question::Report) => encode(&self.report()),
-            Ok(Question::IsReady(revision)) => encode(&self.is_ready(revision)),
-            Ok(Question::Observe(span)) => {
-                self.local().observation.get_or_insert_with(Observation::new).last_for(span);
-                encode(&true)
-            }
-            Ok(Question::Explain(writes)) => {
-                let local = self.local();
-                let own =
-                    |write| local.observation.as_ref().map_or(0, |observation| observation.explains(write));
-                encode(&writes.iter().map(own).collect::<Vec<_>>())
-            }
-            Ok(Question::BeginGeneration(generation)) => {
-                self.local().notes.begin_generation(generation);
-                encode(&true)
-            }
-            Err(_) => Bytes::new(),
-        }
+    pub(super) fn answer_members(self: &Arc<Self>) {
+        REPORT.serve(self.replica(), self);
+        IS_READY.serve(self.replica(), self);
+        OBSERVE.serve(self.replica(), self);
+        EXPLAIN.serve(self.replica(), self);
+        BEGIN_GENERATION.serve(self.replica(), self);
     }
 
     fn report(&self) -> Report {
@@ -161,8 +151,4 @@ impl Upstream {
         let awaited = if stage.phase == Phase::HandingBack { &self.unmirrored } else { &self.under_way };
         stage.revision >= revision && awaited.load(SeqCst) == 0
     }
-}
-
-fn encode(message: &impl Serialize) -> Bytes {
-    postcard::to_allocvec(message).expect("these types have an encoding").into()
 }

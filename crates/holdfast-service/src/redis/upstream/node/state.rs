@@ -86,10 +86,7 @@ impl Upstream {
             unmirrored: AtomicUsize::new(0),
             local: Mutex::default(),
         });
-        let weak = Arc::downgrade(&upstream);
-        upstream.replica().answer_peers(Arc::new(move |question| {
-            weak.upgrade().map(|upstream| upstream.answer(question)).unwrap_or_default()
-        }));
+        upstream.answer_members();
         upstream
     }
 

@@ -7,7 +7,7 @@ use holdfast_core::keys::Draft;
 use holdfast_core::upstream::Traffic;
 use tokio::time::{Instant, sleep};
 
-use crate::redis::upstream::node::{Question, Upstream, kind_of};
+use crate::redis::upstream::node::{EXPLAIN, OBSERVE, Upstream, kind_of};
 use crate::redis::upstream::server::{Evidence, Fault, Patterns, Watcher, Write, name_some};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
@@ -70,7 +70,7 @@ impl Upstream {
         span: Duration,
         silent: &mut BTreeSet<u64>,
     ) -> Result<Vec<Write>, Fault> {
-        self.ask::<bool>(&Question::Observe(span + RECORDING_MARGIN), silent).await;
+        self.ask(OBSERVE, span + RECORDING_MARGIN, silent).await;
         sleep(SETTLING).await;
         watcher.look().await?;
         let begun = Instant::now();
@@ -102,7 +102,7 @@ impl Upstream {
     async fn not_forwarded(&self, writes: &[Write], silent: &mut BTreeSet<u64>) -> Vec<Write> {
         let mut rest = Vec::new();
         for writes in writes.chunks(WRITES_PER_QUESTION) {
-            let answers = self.ask::<Vec<u64>>(&Question::Explain(writes.to_vec()), silent).await;
+            let answers = self.ask(EXPLAIN, writes.to_vec(), silent).await;
             for (at, write) in writes.iter().enumerate() {
                 let own = answers
                     .values()

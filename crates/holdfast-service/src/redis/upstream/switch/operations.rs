@@ -13,7 +13,7 @@ use super::pause::step;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
-use crate::redis::upstream::node::{Question, Upstream, kind_of};
+use crate::redis::upstream::node::{BEGIN_GENERATION, Upstream, kind_of};
 
 impl Upstream {
     /// Shows who answers, what has passed through, and what stands in the way.
@@ -54,8 +54,7 @@ impl Upstream {
             let before = self.settled_state().await?;
             step(self, before.revision, Transition::Forget).await?;
             // A member that learnt of it only from the log would also forget what it has noted after this call.
-            let begin = Question::BeginGeneration(before.traffic.generation + 1);
-            self.ask::<bool>(&begin, &mut BTreeSet::new()).await;
+            self.ask(BEGIN_GENERATION, before.traffic.generation + 1, &mut BTreeSet::new()).await;
             self.read_status().await
         };
         self.service.run(context, Operation::MoveRedis, Scope::Any, work).await

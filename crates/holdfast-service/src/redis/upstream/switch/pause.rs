@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::error::{ServiceError, ServiceResult};
-use crate::redis::upstream::node::{Question, Reports, Upstream};
+use crate::redis::upstream::node::{IS_READY, Reports, Upstream};
 use crate::redis::upstream::server::{Fault, Link};
 
 /// How long a switch waits for the members' commands and subscribers. Those that are later see what a failover shows.
@@ -66,12 +66,12 @@ impl<'a> Pause<'a> {
 
     /// Waits until all members are ready twice in a row: the last command of one may have woken a client of another.
     pub(super) async fn wait_for_members(&self, silent: &mut BTreeSet<u64>) {
-        let question = Question::IsReady(*self.revision.lock().await);
+        let revision = *self.revision.lock().await;
         let begun = Instant::now();
         let mut was_ready = false;
         while begun.elapsed() < READY_TIMEOUT {
             let is_ready =
-                self.upstream.ask::<bool>(&question, silent).await.into_values().all(|is_ready| is_ready);
+                self.upstream.ask(IS_READY, revision, silent).await.into_values().all(|is_ready| is_ready);
             if is_ready && was_ready {
                 return;
             }

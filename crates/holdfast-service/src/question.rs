@@ -1,0 +1,101 @@
+//! How a member asks the others something outside the log.
+//!
+//! A question is sent as its code, followed by its argument. Codes and types are a format: add questions, and never
+//! change one. docs/internals/peer-protocol.md lists the ranges of codes.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt};
+use holdfast_replica::start::NodeReplica;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A question with an argument `Q`, to which a member's part `S` gives an answer `A`.
+pub(crate) struct Question<S, Q, A> {
+    code: &'static [u8],
+    answer: fn(&S, Q) -> A,
+}
+
+/// An argument or an answer.
+pub(crate) trait Payload: Serialize + DeserializeOwned + 'static {}
+
+impl<T: Serialize + DeserializeOwned + 'static> Payload for T {}
+
+/// Why a member has given no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoAnswer {
+    /// It was not reached in time.
+    Silent,
+    /// It runs an older program, or lacks the part that answers.
+    NotUnderstood,
+}
+
+impl<S: Send + Sync + 'static, Q: Payload, A: Payload> Question<S, Q, A> {
+    /// No code may be the beginning of another. `answer` must not block.
+    pub(crate) const fn new(code: &'static [u8], answer: fn(&S, Q) -> A) -> Self {
+        Self { code, answer }
+    }
+
+    /// Asks the other members but the `skipped` ones, and yields their answers as they come.
+    pub(crate) fn ask(
+        &self,
+        replica: &NodeReplica,
+        argument: &Q,
+        timeout: Duration,
+        skipped: &BTreeSet<u64>,
+    ) -> impl Stream<Item = (u64, Result<A, NoAnswer>)> + Unpin + Send + use<S, Q, A> {
+        let answers = replica.ask_peers(encode(self.code, argument), timeout, skipped);
+        answers.map(|(node, answer)| (node, decode(answer)))
+    }
+
+    /// This member's own answer.
+    pub(crate) fn answer(&self, part: &S, argument: Q) -> A {
+        (self.answer)(part, argument)
+    }
+
+    /// Answers the other members for as long as `part` lives.
+    pub(crate) fn serve(self, replica: &NodeReplica, part: &Arc<S>) {
+        let part = Arc::downgrade(part);
+        replica.answer_peers(Arc::new(move |message| {
+            part.upgrade().and_then(|part| self.answer_message(&part, message)).unwrap_or_default()
+        }));
+    }
+
+    /// None if the message is another question.
+    fn answer_message(&self, part: &S, message: &[u8]) -> Option<Bytes> {
+        let argument = postcard::from_bytes(message.strip_prefix(self.code)?).ok()?;
+        Some(encode(&[], &self.answer(part, argument)))
+    }
+}
+
+fn encode(code: &[u8], payload: &impl Serialize) -> Bytes {
+    postcard::to_extend(payload, code.to_vec()).expect("these types have an encoding").into()
+}
+
+fn decode<A: Payload>(answer: Option<Bytes>) -> Result<A, NoAnswer> {
+    postcard::from_bytes(&answer.ok_or(NoAnswer::Silent)?).map_err(|_| NoAnswer::NotUnderstood)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LENGTH: Question<(), String, usize> = Question::new(&[0x7f, 2], |(), text| text.len());
+
+    #[test]
+    fn a_question_is_its_code_and_its_argument() {
+        let message = encode(LENGTH.code, &"abc");
+        assert_eq!(message, b"\x7f\x02\x03abc"[..]);
+        assert_eq!(decode(LENGTH.answer_message(&(), &message)), Ok(3_usize));
+        assert_eq!(LENGTH.answer_message(&(), b"\x7f\x01\x03abc"), None);
+    }
+
+    #[test]
+    fn a_member_that_does_not_know_a_question_differs_from_a_silent_one() {
+        assert_eq!(decode::<usize>(Some(Bytes::new())), Err(NoAnswer::NotUnderstood));
+        assert_eq!(decode::<usize>(None), Err(NoAnswer::Silent));
+    }
+}
