@@ -100,7 +100,7 @@ fn code_of(failure: &CallFailure) -> ErrorCode {
             Rejection::FencesExhausted | Rejection::ForeignStorage => ErrorCode::Internal,
         },
         CallFailure::Unanswered(unanswered) => match unanswered {
-            Unanswered::NoLeader(_) | Unanswered::Closing => ErrorCode::NoLeader,
+            Unanswered::NoLeader(_) | Unanswered::Closing | Unanswered::Overloaded(_) => ErrorCode::NoLeader,
             Unanswered::UnknownOutcome(_) => ErrorCode::UnknownOutcome,
             Unanswered::NoSpace(_) => ErrorCode::NoSpace,
             Unanswered::UpgradePending { .. } => ErrorCode::UpgradePending,
@@ -153,10 +153,8 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::UpgradePending => {
             "Nothing was done. Some member still runs an older program: GET /v1/cluster says which one."
         }
-        ErrorCode::NoLeader => "Nothing was done; it is safe to repeat. No lock is lost by this.",
-        ErrorCode::UnknownOutcome => {
-            "It may or may not have been done: repeat it with the same token. No lock is lost by this."
-        }
+        ErrorCode::NoLeader => "Nothing was done; it is safe to repeat.",
+        ErrorCode::UnknownOutcome => "It may or may not have been done: repeat it with the same token.",
         _ => "",
     }
 }

@@ -20,6 +20,7 @@ pub mod redis;
 mod redis_clients;
 mod service;
 mod token_hashes;
+mod turns;
 
 pub use access::{AuditConfig, AuditLevel, AuditLog, KeySource};
 pub use backups::BackupPlan;

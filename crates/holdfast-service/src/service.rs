@@ -21,6 +21,7 @@ use crate::error::ServiceResult;
 use crate::metrics::{LockMetrics, RedisMetrics};
 use crate::overview::Overview;
 use crate::redis_clients::RedisClients;
+use crate::turns::Turns;
 
 /// How many threads may read the data directory for requests. A hung disk must leave threads for metrics and probes.
 const DISK_READERS_MAX: usize = 16;
@@ -37,7 +38,7 @@ pub struct Service {
     pub(crate) redis_clients: Arc<RedisClients>,
     pub(crate) backups: Arc<BackupStats>,
     /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
-    pub(crate) token_searches: Arc<Semaphore>,
+    pub(crate) token_searches: Turns,
     pub(crate) certificates: Option<Certificates>,
     peer_stats: Arc<PeerStats>,
     disk_readers: Arc<Semaphore>,
@@ -60,7 +61,7 @@ impl Service {
             redis_clients: Arc::new(RedisClients::new(replica.node_id(), redis_metrics.clone())),
             redis_metrics,
             backups: Arc::default(),
-            token_searches: Arc::new(Semaphore::new(1)),
+            token_searches: Turns::default(),
             certificates: tls.as_ref().map(NodeTls::certificates).cloned(),
             peer_stats: replica.status().peer_stats,
             disk_readers: Arc::new(Semaphore::new(DISK_READERS_MAX)),
@@ -219,7 +220,11 @@ impl Service {
         // A stale read never waits. If it fails, the read itself says why.
         let rows = self.replica.read(Consistency::Stale, |table, _| rows(table)).now_or_never();
         let rows = rows.and_then(Result::ok).unwrap_or(0);
-        Ok(self.overview.large_reads.turn(rows).await?)
+        self.overview
+            .large_reads
+            .turn(rows)
+            .await
+            .map_err(|overload| self.replica.overloaded(overload).into())
     }
 
     /// Runs a blocking read of the data directory on another thread.

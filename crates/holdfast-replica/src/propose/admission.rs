@@ -10,7 +10,6 @@ use std::time::Duration;
 use holdfast_core::Op;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::propose::error::Unanswered;
 use crate::runtime::env::Runtime;
 
 /// The most work of a small command, and of a medium one. Any other is large.
@@ -58,19 +57,14 @@ impl Admission {
         purpose: Purpose,
         work: u64,
         timeout: Duration,
-    ) -> Result<OwnedSemaphorePermit, Unanswered> {
+    ) -> Option<OwnedSemaphorePermit> {
         let queue = &self.0[purpose as usize][SIZES.partition_point(|size| *size < work)];
         let permits = work.min(UNDER_WAY_MAX.into()) as u32;
         if let Ok(permit) = Arc::clone(queue).try_acquire_many_owned(permits) {
-            return Ok(permit);
+            return Some(permit);
         }
         // Boxed, to keep the future of every call small.
-        match Box::pin(R::timeout(timeout, Arc::clone(queue).acquire_many_owned(permits))).await {
-            Ok(Ok(permit)) => Ok(permit),
-            Ok(Err(_)) | Err(_) => {
-                Err(Unanswered::NoLeader("this node has too many commands under way".into()))
-            }
-        }
+        Box::pin(R::timeout(timeout, Arc::clone(queue).acquire_many_owned(permits))).await.ok()?.ok()
     }
 }
 
@@ -89,9 +83,9 @@ mod tests {
         let first = admit(Purpose::Other, holdfast_core::work::MAX).await.unwrap();
         let mut second = admit(Purpose::Other, 500_000);
         assert!(futures_util::poll!(&mut second).is_pending());
-        assert!(admit(Purpose::Other, 300).now_or_never().unwrap().is_ok());
-        assert!(admit(Purpose::RenewOrRelease, 500_000).now_or_never().unwrap().is_ok());
+        assert!(admit(Purpose::Other, 300).now_or_never().unwrap().is_some());
+        assert!(admit(Purpose::RenewOrRelease, 500_000).now_or_never().unwrap().is_some());
         drop(first);
-        assert!(second.await.is_ok());
+        assert!(second.await.is_some());
     }
 }

@@ -49,7 +49,13 @@ impl<R: Runtime> Driver<R> {
         let (sender, queue) = mpsc::channel(QUEUE_LEN_MAX);
         let (retries, returned) = mpsc::unbounded_channel();
         let stats = Arc::new(ProposalStats::default());
-        let proposals = Proposals { queue: sender, effects, stats: stats.clone() };
+        let proposals = Proposals {
+            queue: sender,
+            effects,
+            stats: stats.clone(),
+            admission: Arc::default(),
+            metrics: metrics.clone(),
+        };
         let slow_disk = Arc::<SlowDisk>::default();
         let driver = Self {
             queue,

@@ -2,6 +2,9 @@
 
 use holdfast_core::{ClusterVersion, Rejection};
 
+use crate::runtime::metrics::Metrics;
+use crate::runtime::overload::Overload;
+
 /// Why a call got no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unanswered {
@@ -25,6 +28,17 @@ pub enum Unanswered {
     /// The disk is nearly full. Nothing was done.
     #[error("this cluster is short of disk space: {0}")]
     NoSpace(String),
+    /// The call did not get its turn. Nothing was done, and it is safe to repeat.
+    #[error("this node is overloaded: {0}")]
+    Overloaded(Overload),
+}
+
+impl Unanswered {
+    /// Refuses a call, and counts that.
+    pub(crate) fn overloaded(overload: Overload, metrics: &Metrics) -> Self {
+        metrics.count_overload(overload);
+        Self::Overloaded(overload)
+    }
 }
 
 /// Why a call failed.

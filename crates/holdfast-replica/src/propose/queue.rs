@@ -9,11 +9,14 @@ use std::time::Duration;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{ClusterVersion, EncodedOp, Op, Outcome};
 use openraft_rt::Instant as _;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use crate::apply::effects::Effects;
+use crate::propose::admission::{Admission, Purpose};
 use crate::propose::error::Unanswered;
 use crate::runtime::env::{NodeId, Runtime};
+use crate::runtime::metrics::Metrics;
+use crate::runtime::overload::Overload;
 use crate::runtime::request_timing::{self, StepKind};
 
 pub(super) const QUEUE_LEN_MAX: usize = 16_384;
@@ -147,15 +150,34 @@ pub(crate) struct Proposals<R: Runtime> {
     pub(super) queue: mpsc::Sender<Request<R>>,
     pub(super) effects: Arc<Effects>,
     pub(crate) stats: Arc<ProposalStats>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) metrics: Arc<Metrics>,
 }
 
 impl<R: Runtime> Clone for Proposals<R> {
     fn clone(&self) -> Self {
-        Self { queue: self.queue.clone(), effects: self.effects.clone(), stats: self.stats.clone() }
+        Self {
+            queue: self.queue.clone(),
+            effects: self.effects.clone(),
+            stats: self.stats.clone(),
+            admission: self.admission.clone(),
+            metrics: self.metrics.clone(),
+        }
     }
 }
 
 impl<R: Runtime> Proposals<R> {
+    /// Waits for the [turn](Admission) of a command. It counts as under way until the permit is dropped.
+    pub(crate) async fn admit(
+        &self,
+        purpose: Purpose,
+        work: u64,
+        timeout: Duration,
+    ) -> Result<OwnedSemaphorePermit, Unanswered> {
+        let permit = self.admission.admit::<R>(purpose, work, timeout).await;
+        permit.ok_or_else(|| Unanswered::overloaded(Overload::Commands, &self.metrics))
+    }
+
     /// Proposes an operation and waits for its outcome, at most for `timeout`.
     pub(crate) async fn propose(&self, op: &Op, timeout: Duration) -> Result<Outcome, Unanswered> {
         self.propose_with(op, timeout, Mode::Immediate).await?.outcome
@@ -220,7 +242,7 @@ impl<R: Runtime> Proposals<R> {
         match self.queue.try_send(Request::Command(pending)) {
             Ok(()) => Ok(reply),
             Err(mpsc::error::TrySendError::Full(_)) => {
-                Err(Unanswered::NoLeader("this node has too many commands under way".into()))
+                Err(Unanswered::overloaded(Overload::Commands, &self.metrics))
             }
             Err(mpsc::error::TrySendError::Closed(_)) => Err(Unanswered::Closing),
         }

@@ -20,7 +20,7 @@ use crate::membership::bootstrap::Bootstrap;
 use crate::membership::members::Members;
 use crate::membership::other_clusters::OtherClusters;
 use crate::network::PeerStats;
-use crate::propose::admission::{Admission, Purpose};
+use crate::propose::admission::Purpose;
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::propose::queue::{Mode, Proposals, Reply};
 use crate::raft::consensus::Consensus;
@@ -72,7 +72,6 @@ pub(crate) struct Components<R: Runtime> {
     pub(crate) next_call: AtomicU32,
     pub(crate) key_calls: KeyCalls,
     pub(crate) wall_clock_check: WallClockCheck,
-    pub(crate) admission: Admission,
 }
 
 impl<R: Runtime> Components<R> {
@@ -126,12 +125,11 @@ impl<R: Runtime> Components<R> {
         }
     }
 
-    /// Proposes a client's command on locks or sessions, when its [turn](Admission) has come.
+    /// Proposes a client's command on locks or sessions, when its [turn](Proposals::admit) has come.
     pub(crate) async fn admit_and_propose(&self, op: &Op, mode: Mode) -> Result<Reply<R>, Unanswered> {
         let deadline = R::Instant::now() + CALL_TIMEOUT;
         let work = self.consensus.machine.read(|state| state.table.work_of(op));
-        let _under_way =
-            self.admission.admit::<R>(Purpose::of(op), work, CALL_TIMEOUT - COMMIT_TIME_MIN).await?;
+        let _under_way = self.proposals.admit(Purpose::of(op), work, CALL_TIMEOUT - COMMIT_TIME_MIN).await?;
         self.proposals.propose_with(op, deadline.saturating_duration_since(R::Instant::now()), mode).await
     }
 

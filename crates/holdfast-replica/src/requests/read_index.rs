@@ -16,6 +16,7 @@ use crate::raft::leadership::{Leader, Leadership};
 use crate::raft::state_machine::Raft;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::metrics::Metrics;
+use crate::runtime::overload::Overload;
 
 /// Reads that may wait for the next round.
 const QUEUE_LEN_MAX: usize = 65_536;
@@ -41,11 +42,14 @@ struct Reader<R: Runtime> {
 }
 
 /// The handle for requesting a read index. Cheap to clone.
-pub(crate) struct Reads<R: Runtime>(mpsc::Sender<Reader<R>>);
+pub(crate) struct Reads<R: Runtime> {
+    queue: mpsc::Sender<Reader<R>>,
+    metrics: Arc<Metrics>,
+}
 
 impl<R: Runtime> Clone for Reads<R> {
     fn clone(&self) -> Self {
-        Self(self.0.clone())
+        Self { queue: self.queue.clone(), metrics: self.metrics.clone() }
     }
 }
 
@@ -54,10 +58,8 @@ impl<R: Runtime> Reads<R> {
     pub(crate) async fn point(&self, is_forwarded: bool) -> Result<ReadPoint, Unanswered> {
         let (reply, receiver) = oneshot::channel();
         let since = R::Instant::now();
-        self.0.try_send(Reader { reply, since, is_forwarded }).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => {
-                Unanswered::NoLeader("this node has too many reads under way".into())
-            }
+        self.queue.try_send(Reader { reply, since, is_forwarded }).map_err(|error| match error {
+            mpsc::error::TrySendError::Full(_) => Unanswered::overloaded(Overload::Reads, &self.metrics),
             mpsc::error::TrySendError::Closed(_) => Unanswered::Closing,
         })?;
         receiver.await.unwrap_or(Err(Unanswered::Closing))
@@ -80,7 +82,8 @@ impl<R: Runtime> Rounds<R> {
         metrics: Arc<Metrics>,
     ) -> (Reads<R>, Self) {
         let (sender, queue) = mpsc::channel(QUEUE_LEN_MAX);
-        (Reads(sender), Self { queue, raft, transport, leadership, metrics })
+        let reads = Reads { queue: sender, metrics: metrics.clone() };
+        (reads, Self { queue, raft, transport, leadership, metrics })
     }
 
     pub(crate) async fn run(mut self) {

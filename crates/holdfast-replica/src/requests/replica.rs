@@ -15,6 +15,7 @@ use crate::requests::calls::{Attempt, Consistency, ManyAttempt, WaitOutcome};
 use crate::requests::components::Components;
 use crate::requests::inbound_rpc::SharedService;
 use crate::runtime::env::{NodeId, PeerService, Runtime};
+use crate::runtime::overload::Overload;
 use crate::storage::disk::blocking;
 
 /// One member of a cluster. Cheap to clone.
@@ -133,6 +134,11 @@ impl<R: Runtime> Replica<R> {
     /// The applied index and a snapshot of the state at it.
     pub fn state(&self) -> (u64, SnapshotView) {
         self.0.consensus.machine.read(|state| (state.position().index, state.table.snapshot()))
+    }
+
+    /// Refuses a call that did not get its turn in the layer above, and counts that.
+    pub fn overloaded(&self, overload: Overload) -> Unanswered {
+        Unanswered::overloaded(overload, &self.0.metrics)
     }
 
     /// This node's id.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::runtime::fsync_times::FsyncTimes;
 use crate::runtime::histogram::{Distribution, Histogram, LatencyHistogram, Scale};
+use crate::runtime::overload::Overload;
 
 const BATCH_BOUNDS: [u64; 10] = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512];
 const APPLY_BOUNDS_US: [u64; 13] =
@@ -28,6 +29,7 @@ pub(crate) struct Metrics {
     /// Commands per batch that this node wrote as leader.
     pub(crate) batch_len: Histogram<{ BATCH_BOUNDS.len() }>,
     forwards: [AtomicU64; ForwardOutcome::ALL.len()],
+    overloads: [AtomicU64; Overload::ALL.len()],
     snapshots: [SnapshotCounters; SnapshotWork::ALL.len()],
 }
 
@@ -42,6 +44,7 @@ impl Default for Metrics {
             read_index: LatencyHistogram::default(),
             batch_len: Histogram::new(Scale::Units, &BATCH_BOUNDS),
             forwards: Default::default(),
+            overloads: Default::default(),
             snapshots: Default::default(),
         }
     }
@@ -149,6 +152,8 @@ pub struct MetricsSnapshot {
     pub batch_len: Distribution,
     /// Forwarding tries by result.
     pub forwards: Vec<(ForwardOutcome, u64)>,
+    /// Calls that were refused for overload.
+    pub overloads: Vec<(Overload, u64)>,
     /// Metrics by snapshot operation.
     pub snapshots: Vec<SnapshotMetrics>,
 }
@@ -161,6 +166,10 @@ impl Metrics {
 
     pub(crate) fn count_forwarded(&self, outcome: ForwardOutcome, commands: usize) {
         self.forwards[outcome as usize].fetch_add(commands as u64, Ordering::Relaxed);
+    }
+
+    pub(crate) fn count_overload(&self, overload: Overload) {
+        self.overloads[overload as usize].fetch_add(1, Ordering::Relaxed);
     }
 
     /// Records a snapshot operation with its size, or as failed.
@@ -191,6 +200,9 @@ impl Metrics {
                 .into_iter()
                 .map(|outcome| (outcome, self.forwards[outcome as usize].load(Ordering::Relaxed)))
                 .collect(),
+            overloads: Overload::ALL
+                .map(|overload| (overload, self.overloads[overload as usize].load(Ordering::Relaxed)))
+                .into(),
             snapshots: snapshots
                 .map(|(work, numbers)| SnapshotMetrics {
                     work,

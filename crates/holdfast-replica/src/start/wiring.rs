@@ -312,7 +312,6 @@ async fn assemble<R: Runtime>(
         next_call: 1.into(),
         key_calls: Default::default(),
         wall_clock_check: Default::default(),
-        admission: Default::default(),
     }
 }
 

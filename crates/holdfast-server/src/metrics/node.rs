@@ -211,6 +211,9 @@ impl NodeMetrics {
         let forwards = measured.forwards.iter().map(|(outcome, n)| ([("outcome", outcome.as_str())], *n));
         let help = "Commands that this node forwarded to a leader, by the outcome of each try.";
         out.counters("holdfast_commands_forwarded", help, forwards)?;
+        let overloads = measured.overloads.iter().map(|(queue, n)| ([("queue", queue.as_str())], *n));
+        let help = "Calls that this node refused because they did not get their turn, by queue.";
+        out.counters("holdfast_overload_refusals", help, overloads)?;
         let help =
             "Latency of commands, proposed here (log) or forwarded to the leader (forward), in seconds.";
         let times = [("log", &measured.logged), ("forward", &measured.forwarded)];

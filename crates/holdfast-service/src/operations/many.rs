@@ -12,6 +12,7 @@ use holdfast_core::{
     TokenPlaces, Ttl, Wait,
 };
 use holdfast_replica::requests::{CallFailure, Consistency, ManyAttempt};
+use holdfast_replica::runtime::Overload;
 
 use super::locks::wait_timeout;
 use crate::checks::Acquired;
@@ -122,14 +123,12 @@ impl Service {
 
     /// Finds the locks that a token has acquired one by one, on a blocking thread.
     async fn search(&self, token: &Token) -> ServiceResult<TokenPlaces> {
-        let turn =
-            tokio::time::timeout(SEARCH_QUEUE_TIMEOUT, self.token_searches.clone().acquire_owned()).await;
-        let busy = "This node is busy with other calls without `names`. Nothing was done. Name the locks, or try again.";
-        let permit = turn.map_err(|_| ServiceError::new(ErrorCode::NoLeader, busy))?;
         let search = self.replica.read(Consistency::Linearizable, |table, _| table.token_search()).await?;
+        let turn = tokio::time::timeout(SEARCH_QUEUE_TIMEOUT, self.token_searches.wait(&[])).await;
+        let turn = turn.map_err(|_| self.replica.overloaded(Overload::TokenSearches))?;
         let token = token.clone();
         let found = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
+            let _turn = turn;
             search.run(|lock| attempt_key(lock, &token))
         });
         Ok(found.await?)

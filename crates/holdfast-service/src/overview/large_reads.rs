@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use holdfast_replica::requests::Unanswered;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep_until, timeout};
+use holdfast_replica::runtime::Overload;
+use tokio::time::timeout;
+
+use crate::turns::Turns;
 
 /// A read with at most so many rows needs no turn. A row is a lock, a holder, a waiter or a session.
 const SMALL_ROWS_MAX: usize = 256;
@@ -16,33 +17,28 @@ const TIME_PER_ROW: Duration = Duration::from_micros(8);
 const PAUSE_MAX: Duration = Duration::from_millis(1_500);
 const WAIT_MAX: Duration = Duration::from_secs(2);
 
-/// The earliest start of the next read in each queue.
+/// One queue for each size.
 #[derive(Debug, Default)]
-pub(crate) struct LargeReads([Mutex<Option<Instant>>; QUEUE_BOUNDS.len() + 1]);
+pub(crate) struct LargeReads([Turns; QUEUE_BOUNDS.len() + 1]);
 
 impl LargeReads {
     /// Waits until a read of so many rows may begin.
-    pub(crate) async fn turn(&self, rows: usize) -> Result<(), Unanswered> {
+    pub(crate) async fn turn(&self, rows: usize) -> Result<(), Overload> {
         if rows <= SMALL_ROWS_MAX {
             return Ok(());
         }
         let queue = &self.0[QUEUE_BOUNDS.partition_point(|bound| *bound < rows)];
-        let turn = async {
-            let mut next_start = queue.lock().await;
-            if let Some(start) = *next_start {
-                sleep_until(start).await;
-            }
-            let pause = TIME_PER_ROW * u32::try_from(rows).unwrap_or(u32::MAX);
-            *next_start = Some(Instant::now() + pause.min(PAUSE_MAX));
-        };
-        let busy = |_| Unanswered::NoLeader("this node is busy with other large reads".into());
-        Box::pin(timeout(WAIT_MAX, turn)).await.map_err(busy)
+        let turn = Box::pin(timeout(WAIT_MAX, queue.wait(&[]))).await.map_err(|_| Overload::LargeReads)?;
+        let pause = TIME_PER_ROW * u32::try_from(rows).unwrap_or(u32::MAX);
+        turn.end_with_pause(pause.min(PAUSE_MAX));
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use futures_util::future::join_all;
+    use tokio::time::Instant;
 
     use super::*;
 

@@ -20,10 +20,12 @@ use crate::apply::key_feed::KeyListener;
 use crate::propose::admission::Purpose;
 use crate::propose::error::{CallFailure, Unanswered};
 use crate::propose::queue::Mode;
+use crate::raft::leadership::Leader;
 use crate::requests::components::{COMMIT_TIME_MIN, Components};
 use crate::requests::keys::turns::Turn;
 use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
+use crate::runtime::overload::Overload;
 use crate::runtime::settings::CALL_TIMEOUT;
 
 /// A proposal knows best whether it can have had an effect, so it times out this much before its call.
@@ -108,6 +110,7 @@ struct Transactor<'a, R: Runtime> {
     turn: Option<Turn<'a>>,
     may_be_reserved: bool,
     awaits_verdict: bool,
+    awaits_read_index: bool,
     has_checked_epoch: bool,
 }
 
@@ -125,6 +128,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
             turn: None,
             may_be_reserved: false,
             awaits_verdict: false,
+            awaits_read_index: false,
             has_checked_epoch: false,
         }
     }
@@ -147,7 +151,11 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         if self.awaits_verdict {
             return Unanswered::UnknownOutcome("no answer came in time".into());
         }
-        Unanswered::NoLeader("the command did not get its turn in time".into())
+        match self.inner.consensus.leadership.leader() {
+            Leader::Nobody(why) => Unanswered::NoLeader(why.into()),
+            _ if self.awaits_read_index => Unanswered::NoLeader("no answer came in time".into()),
+            Leader::Me(_) | Leader::Other(_) => Unanswered::overloaded(Overload::Keys, &self.inner.metrics),
+        }
     }
 
     fn time_left(&self) -> Duration {
@@ -255,7 +263,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
                 return Ok(Settled::RunAgain(Outdated::Conflict));
             }
         }
-        let under_way = self.inner.admission.admit::<R>(purpose, work, self.time_left()).await?;
+        let under_way = self.inner.proposals.admit(purpose, work, self.time_left()).await?;
         let (verdict, op) = self.propose(proposal, reserves).await?;
         drop(under_way);
         Ok(self.follow_verdict(verdict, &op).await)
@@ -346,7 +354,9 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     /// Waits for a read index, after which drafts are fresh.
     async fn confirm(&mut self) -> Result<ClusterTime, Unanswered> {
         let (term, _) = self.inner.effects.keys.term.get();
+        self.awaits_read_index = true;
         let now = self.inner.read_now().await?;
+        self.awaits_read_index = false;
         self.confirmed = Some((term, now));
         Ok(now)
     }

@@ -1,0 +1,104 @@
+//! Costly work takes turns, so that it leaves the processor to renewals.
+//!
+//! Waiting work forms a tree of queues, such as one for each caller, and below it one for each command. Only the first
+//! of a queue stands in the queue above. So a hundred connections that send the same count as one.
+
+use std::collections::HashMap;
+use std::hash::BuildHasher;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::{Instant, sleep_until};
+
+/// Lets one piece of work run at a time. A mutex of tokio serves as a queue, because it is fair.
+#[derive(Debug, Default)]
+pub(crate) struct Turns {
+    /// The top queue. It has the earliest start of the next turn.
+    next_start: Arc<Mutex<Option<Instant>>>,
+    /// The other queues, by the hash of their path.
+    queues: parking_lot::Mutex<HashMap<u64, Weak<Mutex<()>>>>,
+}
+
+/// The right to compute, until it is dropped. Nobody keeps it until the network answers.
+pub(crate) struct Turn {
+    next_start: OwnedMutexGuard<Option<Instant>>,
+    _places: Vec<OwnedMutexGuard<()>>,
+}
+
+impl Turns {
+    /// Waits in the queue at `path`, and then in each one above it. Cancel-safe.
+    pub(crate) async fn wait(&self, path: &[&str]) -> Turn {
+        let mut places = Vec::new();
+        for len in (1..=path.len()).rev() {
+            places.push(self.queue(&path[..len]).lock_owned().await);
+        }
+        let next_start = self.next_start.clone().lock_owned().await;
+        if let Some(start) = next_start.filter(|start| *start > Instant::now()) {
+            sleep_until(start).await;
+        }
+        Turn { next_start, _places: places }
+    }
+
+    fn queue(&self, path: &[&str]) -> Arc<Mutex<()>> {
+        let mut queues = self.queues.lock();
+        let hash = queues.hasher().hash_one(path);
+        queues.get(&hash).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let queue = Arc::default();
+            queues.retain(|_, other| other.strong_count() > 0);
+            queues.insert(hash, Arc::downgrade(&queue));
+            queue
+        })
+    }
+}
+
+impl Turn {
+    /// The next turn begins after `pause`.
+    pub(crate) fn end_with_pause(mut self, pause: Duration) {
+        *self.next_start = Some(Instant::now() + pause);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use futures_util::future::join_all;
+
+    use super::*;
+
+    /// The second at which the last one gets its turn, if each takes a second.
+    async fn start_of_last(paths: Vec<[&str; 2]>) -> u64 {
+        let turns = Turns::default();
+        let begun = Instant::now();
+        let starts = paths.iter().map(async |path| {
+            turns.wait(path).await.end_with_pause(Duration::from_secs(1));
+            begun.elapsed().as_secs()
+        });
+        join_all(starts).await.pop().unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_hundred_waiters_of_one_queue_count_as_one() {
+        let behind_many = |last| [vec![["alice", "keys"]; 100], vec![last]].concat();
+        assert_eq!(start_of_last(behind_many(["alice", "keys"])).await, 100);
+        assert_eq!(start_of_last(behind_many(["alice", "pexpire"])).await, 2);
+        assert_eq!(start_of_last(behind_many(["bob", "keys"])).await, 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_caller_gains_nothing_by_many_different_commands() {
+        let scripts: Vec<_> = (0..100).map(|number| number.to_string()).collect();
+        let of_alice = scripts.iter().map(|script| ["alice", script.as_str()]);
+        assert_eq!(start_of_last(of_alice.chain([["bob", "keys"]]).collect()).await, 2);
+    }
+
+    #[tokio::test]
+    async fn a_waiter_that_gives_up_leaves_nothing_behind() {
+        let turns = Turns::default();
+        let first = turns.wait(&["a"]).await;
+        assert!(turns.wait(&["b"]).now_or_never().is_none());
+        drop(first);
+        assert!(turns.wait(&["c"]).now_or_never().is_some());
+        assert_eq!(turns.queues.lock().len(), 1);
+    }
+}
