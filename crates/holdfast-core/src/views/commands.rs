@@ -28,7 +28,19 @@ impl LockTable {
         if let (Op::EndSession(_) | Op::ForceEndSession { .. }, Some(id)) = (op, ended) {
             total += work::WRITE * self.sessions.len_of(id) as u64;
         }
+        if let Op::Abandon { key, .. } = op
+            && let Some(many) = self.many.of(key)
+        {
+            // The command names one lock, and the attempt leaves them all.
+            total += many.places[1..].iter().map(|place| self.work_of_leaving(&place.lock)).sum::<u64>();
+        }
         total.max(work::WRITE)
+    }
+
+    /// A waiter that leaves moves a quarter of the queue on average.
+    fn work_of_leaving(&self, name: &LockName) -> u64 {
+        let moved = self.locks.get(name).map_or(0, |lock| lock.queue_len() / 4);
+        work::WRITE + work::of_bytes(name.as_str().len()) + moved as u64
     }
 
     pub(crate) fn locks_named_by<'a>(&'a self, op: &'a Op) -> impl Iterator<Item = &'a LockName> {

@@ -21,6 +21,8 @@ const UNDER_WAY_MAX: u32 = 1_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     RenewOrRelease,
+    /// Nobody waits for it: it cleans up after a client that has gone.
+    Deferred,
     Other,
 }
 
@@ -41,7 +43,7 @@ impl Purpose {
 }
 
 /// One queue for each purpose and size.
-pub(crate) struct Admission([[Arc<Semaphore>; SIZES.len() + 1]; 2]);
+pub(crate) struct Admission([[Arc<Semaphore>; SIZES.len() + 1]; 3]);
 
 impl Default for Admission {
     fn default() -> Self {

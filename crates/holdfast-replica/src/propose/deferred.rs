@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::Op;
+use holdfast_core::{Op, Outcome};
 use tokio::sync::{Semaphore, mpsc};
 
+use crate::propose::admission::Purpose;
+use crate::propose::error::Unanswered;
 use crate::propose::queue::Proposals;
+use crate::raft::consensus::Consensus;
 use crate::raft::leadership::{Leader, Leadership};
 use crate::runtime::env::Runtime;
 use crate::runtime::settings::CALL_TIMEOUT;
@@ -15,6 +18,7 @@ use crate::runtime::tasks::{Closing, pause};
 /// A client that reconnects with the same token within this time keeps its place or its grant.
 const ABANDON_DELAY: Duration = Duration::from_millis(200);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
+const ADMISSION_TIMEOUT: Duration = Duration::from_secs(60);
 /// Limits concurrent retries during a long outage. Further commands are tried once, and their leases expire.
 const RETRYING_MAX: usize = 10_000;
 
@@ -22,40 +26,53 @@ const RETRYING_MAX: usize = 10_000;
 pub(crate) async fn run<R: Runtime>(
     mut commands: mpsc::UnboundedReceiver<Op>,
     proposals: Proposals<R>,
-    leadership: Arc<Leadership<R>>,
+    consensus: Arc<Consensus<R>>,
     closing: Closing,
 ) {
     let retry_slots = Arc::new(Semaphore::new(RETRYING_MAX));
     while let Some(op) = commands.recv().await {
-        drop(R::spawn(propose_until_applied(
-            proposals.clone(),
-            leadership.clone(),
-            op,
+        let work = consensus.machine.read(|state| state.table.work_of(&op));
+        let command = Deferred { proposals: proposals.clone(), op, work };
+        drop(R::spawn(command.propose_until_applied(
+            consensus.leadership.clone(),
             retry_slots.clone(),
             closing.clone(),
         )));
     }
 }
 
-/// Without retries, a lost `Abandon` would leave the lock held until its lease expires.
-async fn propose_until_applied<R: Runtime>(
+struct Deferred<R: Runtime> {
     proposals: Proposals<R>,
-    leadership: Arc<Leadership<R>>,
     op: Op,
-    retry_slots: Arc<Semaphore>,
-    closing: Closing,
-) {
-    if matches!(op, Op::Abandon { .. }) {
-        R::sleep(ABANDON_DELAY).await;
-    }
-    if proposals.propose(&op, CALL_TIMEOUT).await.is_ok() {
-        return;
-    }
-    let Ok(_place) = retry_slots.try_acquire() else { return };
-    while pause::<R>(&closing, RETRY_DELAY).await {
-        let has_leader = !matches!(leadership.leader(), Leader::Nobody(_));
-        if has_leader && proposals.propose(&op, CALL_TIMEOUT).await.is_ok() {
+    work: u64,
+}
+
+impl<R: Runtime> Deferred<R> {
+    /// Without retries, a lost `Abandon` would leave the lock held until its lease expires.
+    async fn propose_until_applied(
+        self,
+        leadership: Arc<Leadership<R>>,
+        retry_slots: Arc<Semaphore>,
+        closing: Closing,
+    ) {
+        if matches!(self.op, Op::Abandon { .. }) {
+            R::sleep(ABANDON_DELAY).await;
+        }
+        if self.propose().await.is_ok() {
             return;
         }
+        let Ok(_place) = retry_slots.try_acquire() else { return };
+        while pause::<R>(&closing, RETRY_DELAY).await {
+            let has_leader = !matches!(leadership.leader(), Leader::Nobody(_));
+            if has_leader && self.propose().await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    /// A program that dies leaves all its waits at once. Admission keeps them from getting ahead of the renewals.
+    async fn propose(&self) -> Result<Outcome, Unanswered> {
+        let _under_way = self.proposals.admit(Purpose::Deferred, self.work, ADMISSION_TIMEOUT).await?;
+        self.proposals.propose(&self.op, CALL_TIMEOUT).await
     }
 }

@@ -335,7 +335,7 @@ fn start_tasks<R: Runtime>(
         tasks.closing(),
     );
     tasks.start("claims", task);
-    let task = deferred::run(deferred, proposals.clone(), consensus.leadership.clone(), tasks.closing());
+    let task = deferred::run(deferred, proposals.clone(), consensus.clone(), tasks.closing());
     tasks.start("deferred commands", task);
     tasks.start("upstream", upstream::clean_up(Arc::downgrade(components)));
     tasks.start("epoch", wall_clocks::follow(Arc::downgrade(components)));
