@@ -59,6 +59,11 @@ impl Turn {
     }
 }
 
+/// About how long this much [work](holdfast_core::work) takes.
+pub(crate) fn time_of_work(work: u64) -> Duration {
+    Duration::from_nanos(work.saturating_mul(10))
+}
+
 #[cfg(test)]
 mod tests {
     use futures_util::FutureExt;

@@ -330,6 +330,11 @@ impl Draft {
         Some((&take.owner, take.connection, self.overlay.now.since(take.granted_at)))
     }
 
+    /// Whether a key that it has read by name is a committed take.
+    pub fn has_read_a_take(&self) -> bool {
+        self.reads.keys().any(|key| self.taker(key).is_some())
+    }
+
     /// Whether it has called [`Draft::now_unix_ms`].
     pub fn reads_unix_time(&self) -> bool {
         self.reads_unix_time

@@ -1,11 +1,14 @@
-//! Runs commands and scripts on a draft of the key space, and commits it.
+//! Runs commands and scripts on a draft of the key space, and commits it. Read [`job`] first.
 
 pub(super) mod batch;
+mod checks;
+mod command;
 pub(super) mod crowd;
+mod execute;
+pub(super) mod heavy;
 pub(super) mod job;
-mod own_thread;
 mod schedule;
-mod step;
 mod takes;
+mod threads;
 mod transaction;
 pub(super) mod usage;

@@ -60,7 +60,7 @@ impl RedisService {
                 channels.clone(),
             ),
             crowds: Default::default(),
-            next_heavy_start: Instant::now().into(),
+            heavy_turns: Default::default(),
             unread: Default::default(),
             engine,
             messages: messages.into(),

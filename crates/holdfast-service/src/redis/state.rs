@@ -14,6 +14,7 @@ use super::cluster::peers::{Peers, RedisAddresses};
 use super::connection::unread::UnreadBytes;
 use super::pubsub::channels::{Channels, Message};
 use super::run::crowd::Crowds;
+use super::run::heavy::HeavyTurns;
 use super::scripts::cache::ScriptCache;
 use super::waiters::key_listeners::KeyListeners;
 use crate::metrics::RedisMetrics;
@@ -46,8 +47,7 @@ pub struct RedisService {
     pub(super) options: RedisOptions,
     pub(super) engine: Engine,
     pub(super) crowds: Crowds,
-    /// The heavy job that runs holds this lock.
-    pub(super) next_heavy_start: tokio::sync::Mutex<Instant>,
+    pub(super) heavy_turns: HeavyTurns,
     pub(super) unread: UnreadBytes,
     pub(super) scripts: Arc<ScriptCache>,
     pub(super) key_listeners: Arc<KeyListeners>,

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::sync::Notify;
 
-/// Above this, no heavy command runs, and no command of a client that is behind with its replies.
+/// Above this, heavy commands wait unless they concern locks, and so does a client that is behind with its replies.
 const BYTES_MAX: usize = 64 << 20;
 
 /// The sum over all connections.
@@ -20,8 +20,8 @@ impl UnreadBytes {
     pub fn replace(&self, before: usize, now: usize) {
         self.total.fetch_add(now, Relaxed);
         self.total.fetch_sub(before, Relaxed);
-        if now < before {
-            self.lowered.notify_one();
+        if now < before && !self.is_full() {
+            self.lowered.notify_waiters();
         }
     }
 
@@ -30,10 +30,32 @@ impl UnreadBytes {
         self.total.load(Relaxed) >= BYTES_MAX
     }
 
-    /// Waits until it is below the limit. Only one task may wait here.
+    /// Waits until it is below the limit.
     pub(crate) async fn room(&self) {
-        while self.is_full() {
-            self.lowered.notified().await;
+        loop {
+            let lowered = self.lowered.notified();
+            if !self.is_full() {
+                return;
+            }
+            lowered.await;
         }
+    }
+
+    /// Counts a result that has not reached its connection yet.
+    pub(crate) fn reserve(&self, bytes: usize) -> Reserved<'_> {
+        self.replace(0, bytes);
+        Reserved { unread: self, bytes }
+    }
+}
+
+/// Bytes that count until this is dropped.
+pub(crate) struct Reserved<'a> {
+    unread: &'a UnreadBytes,
+    bytes: usize,
+}
+
+impl Drop for Reserved<'_> {
+    fn drop(&mut self) {
+        self.unread.replace(self.bytes, 0);
     }
 }

@@ -1,12 +1,15 @@
 //! Subscriptions and their rights. A channel has the rights of the lock with its name.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use holdfast_access::Need;
+use holdfast_core::work;
 use holdfast_redis::{Access, ErrorKind, REPLY_BYTES_MAX, Reply};
-use holdfast_replica::requests::Consistency;
+use holdfast_replica::requests::{Consistency, KeyCall};
+use tokio::time::{Instant, timeout_at};
 
 use super::channels::{Subscriber, Topic};
 use crate::checks::CommandCheck;
@@ -15,6 +18,7 @@ use crate::operation::Operation;
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::errors::{reply_of, within};
 use crate::redis::state::RedisService;
+use crate::turns::time_of_work;
 
 impl RedisService {
     /// Subscribes to all names or to none, and returns the number of subscriptions after each.
@@ -61,8 +65,9 @@ impl RedisService {
 
     /// The readable channels that have subscribers in the cluster.
     pub async fn list_channels(&self, caller: &RedisCaller, pattern: &[u8]) -> Result<Reply, Reply> {
-        self.admit_count(caller).await?;
-        let mut names = self.names_in_cluster(caller, Topic::Channel, pattern).await?;
+        let deadline = caller.deadline();
+        let call = self.admit_count(caller).await?;
+        let mut names = self.names_in_cluster(&call, deadline, Topic::Channel, pattern).await?;
         if let Some(check) = self.command_check(caller, "pubsub") {
             names.retain(|name| check.allows(Access::List, name));
         }
@@ -90,29 +95,45 @@ impl RedisService {
 
     /// The number of different patterns in the cluster.
     pub async fn count_patterns(&self, caller: &RedisCaller) -> Result<Reply, Reply> {
-        self.admit_count(caller).await?;
-        Ok(Reply::count(self.names_in_cluster(caller, Topic::Pattern, b"*").await?.len()))
+        let deadline = caller.deadline();
+        let call = self.admit_count(caller).await?;
+        Ok(Reply::count(self.names_in_cluster(&call, deadline, Topic::Pattern, b"*").await?.len()))
     }
 
     /// Checks the caller, and makes sure that this node knows all members.
-    async fn admit_count(&self, caller: &RedisCaller) -> Result<(), Reply> {
+    async fn admit_count(&self, caller: &RedisCaller) -> Result<KeyCall, Reply> {
         let deadline = caller.deadline();
-        self.admit_as(caller, Operation::RunCommands, "pubsub").await?;
+        let call = self.admit_as(caller, Operation::RunCommands, "pubsub").await?;
         let is_current =
             within(deadline, self.service.replica.read(Consistency::Linearizable, |_, _| ())).await?;
-        is_current.map_err(|unanswered| reply_of(&unanswered.into()))
+        is_current.map_err(|unanswered| reply_of(&unanswered.into()))?;
+        Ok(call)
     }
 
     /// Every member goes through all its subscriptions for this, so it waits for its turn like a heavy job.
     async fn names_in_cluster(
         &self,
-        caller: &RedisCaller,
+        call: &KeyCall,
+        deadline: Instant,
         topic: Topic,
         pattern: &[u8],
     ) -> Result<BTreeSet<Vec<u8>>, Reply> {
-        let _turn = self.heavy_turn(caller.deadline()).await.map_err(|busy| reply_of(&busy.into()))?;
-        let mut lists = self.peers.names(topic, pattern).await.map_err(not_counted)?;
-        lists.push(self.channels.names(topic, pattern));
+        self.metrics().count_heavy();
+        let queue = [call.caller_name().unwrap_or_default(), "pubsub"];
+        let turn =
+            self.heavy_turn(&queue, deadline).await.map_err(|overloaded| reply_of(&overloaded.into()))?;
+        let begun = Instant::now();
+        let own = self.channels.names(topic, pattern);
+        // The turn also paces the other members. It covers the most work that they can have, and no wait beyond that.
+        let mut others = pin!(self.peers.names(topic, pattern));
+        let early = timeout_at(begun + time_of_work(work::MAX), &mut others).await;
+        turn.end_with_pause(begun.elapsed().min(time_of_work(work::MAX)));
+        let others = match early {
+            Ok(answers) => answers,
+            Err(_) => others.await,
+        };
+        let mut lists = others.map_err(not_counted)?;
+        lists.push(own);
         let too_many = || {
             Reply::error(format!(
                 "ERR a node has more than {REPLY_BYTES_MAX} bytes of such channels, or the pattern is too costly: use a narrower one"

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use holdfast_redis::Reply;
 
-use super::job::{Answered, Grouping, Job};
+use super::job::{Answered, Job, JobKind};
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
 use crate::redis::connection::liveness::ClientLiveness;
@@ -28,10 +28,9 @@ impl RedisService {
         let deadline = caller.deadline();
         let call = self.admit_as(caller, Operation::RunCommands, requests[0].command.name).await?;
         let check_of = |request: &Request| self.command_check(caller, request.command.name);
-        let steps = within(deadline, self.prepare(requests, call.caller_name(), check_of)).await?;
-        let grouping = Grouping::Batch { is_watching: !watches.is_empty() };
-        let job =
-            Arc::new(Job { call, db: caller.db, steps, grouping, liveness: liveness.clone(), deadline });
+        let commands = within(deadline, self.prepare(requests, call.caller_name(), check_of)).await?;
+        let kind = JobKind::Batch { is_watching: !watches.is_empty() };
+        let job = Arc::new(Job { call, db: caller.db, commands, kind, liveness: liveness.clone(), deadline });
         let begun = Instant::now();
         let result = self.commit_job(&job).await;
         self.metrics().count_batch(begun.elapsed());
@@ -47,7 +46,9 @@ impl RedisService {
                 (Answered { replies: vec![reply_of(&error); failed], must_close: false }, Some(error.code()))
             }
         };
-        for check in job.steps[..answered.replies.len()].iter().filter_map(|step| step.check.as_ref()) {
+        for check in
+            job.commands[..answered.replies.len()].iter().filter_map(|command| command.check.as_ref())
+        {
             check.finish(failure);
         }
         self.audit_foreign_takes(caller, requests, &answered.replies);

@@ -19,29 +19,29 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use super::job::{Done, Extent, Grouping, Job, LIGHT_WORK};
+use super::job::{Budget, Done, Job, JobKind, LIGHT_WORK};
 use crate::redis::state::RedisService;
 
 /// One commit has at most so many jobs. It takes no further one after this much work or time.
-const MEMBERS_MAX: usize = 512;
+const JOBS_MAX: usize = 512;
 const WORK_MAX: u64 = 2 * LIGHT_WORK;
 /// Only slow scripts should meet it. A busy machine needs large commits most.
 const TIME_MAX: Duration = Duration::from_millis(400);
-/// A member waits this long beyond its deadline for the crowd's own verdict.
+/// A job waits this long beyond its deadline for the crowd's own verdict.
 const VERDICT_MARGIN: Duration = Duration::from_millis(100);
 
 /// None if the job has had no effect, and has to run alone.
 type Outcome = Option<Result<Done, TransactFailure>>;
 
-/// The members of a crowd have one caller, whose quotas apply, and write the same key first.
+/// The jobs of a crowd have one caller, whose quotas apply, and write the same key first.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub(crate) struct CrowdId(Option<CallerName>, Key);
+pub(super) struct CrowdId(Option<CallerName>, Key);
 
 impl CrowdId {
     /// The crowd of a job that has run on this draft. None if it gains nothing there, or cannot share a commit.
-    pub(crate) fn of(job: &Job, draft: &Draft, start: Checkpoint) -> Option<Self> {
+    pub(super) fn of(job: &Job, draft: &Draft, start: Checkpoint) -> Option<Self> {
         let key = draft.effects_since(start).find_map(Effect::key)?;
-        let is_watching = matches!(&job.grouping, Grouping::Transaction(watches) if !watches.is_empty());
+        let is_watching = matches!(&job.kind, JobKind::Transaction(watches) if !watches.is_empty());
         if is_watching || draft.is_blind() || draft.needs_author_since(start) {
             return None;
         }
@@ -59,29 +59,29 @@ pub(crate) struct Crowds {
 #[derive(Default)]
 struct Table {
     /// A crowd has a queue while a commit of it is under way.
-    queues: HashMap<CrowdId, VecDeque<Member>>,
+    queues: HashMap<CrowdId, VecDeque<QueuedJob>>,
     /// The crowds whose first job has ended.
     ready: Vec<CrowdId>,
 }
 
-struct Member {
+struct QueuedJob {
     job: Arc<Job>,
     outcome: oneshot::Sender<Outcome>,
 }
 
-pub(crate) enum Entered<'a> {
+pub(super) enum Entered<'a> {
     First(First<'a>),
     Queued(Place),
 }
 
 /// The job that goes alone. When this is dropped, the others are served.
-pub(crate) struct First<'a>(&'a Crowds, CrowdId);
+pub(super) struct First<'a>(&'a Crowds, CrowdId);
 
 /// A place in the queue of a crowd.
-pub(crate) struct Place(oneshot::Receiver<Outcome>);
+pub(super) struct Place(oneshot::Receiver<Outcome>);
 
 impl Place {
-    pub(crate) async fn outcome(self, deadline: Instant) -> Outcome {
+    pub(super) async fn outcome(self, deadline: Instant) -> Outcome {
         match timeout_at(deadline + VERDICT_MARGIN, self.0).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) | Err(_) => {
@@ -92,7 +92,7 @@ impl Place {
 }
 
 impl Crowds {
-    pub(crate) fn enter(&self, id: CrowdId, job: &Arc<Job>) -> Entered<'_> {
+    pub(super) fn enter(&self, id: CrowdId, job: &Arc<Job>) -> Entered<'_> {
         match self.table().queues.entry(id.clone()) {
             Entry::Vacant(vacant) => {
                 vacant.insert(VecDeque::new());
@@ -100,18 +100,18 @@ impl Crowds {
             }
             Entry::Occupied(mut queue) => {
                 let (outcome, receiver) = oneshot::channel();
-                queue.get_mut().push_back(Member { job: job.clone(), outcome });
+                queue.get_mut().push_back(QueuedJob { job: job.clone(), outcome });
                 Entered::Queued(Place(receiver))
             }
         }
     }
 
-    /// Adds waiting jobs to `members`. If there are none at all, the crowd ends.
-    fn fill(&self, id: &CrowdId, members: &mut Vec<Member>) {
+    /// Adds waiting jobs to `jobs`. If there are none at all, the crowd ends.
+    fn fill(&self, id: &CrowdId, jobs: &mut Vec<QueuedJob>) {
         let mut table = self.table();
         let queue = table.queues.get_mut(id).expect("only its server ends a crowd");
-        members.extend(queue.drain(..queue.len().min(MEMBERS_MAX - members.len())));
-        if members.is_empty() {
+        jobs.extend(queue.drain(..queue.len().min(JOBS_MAX - jobs.len())));
+        if jobs.is_empty() {
             table.queues.remove(id);
         }
     }
@@ -150,49 +150,50 @@ impl RedisService {
     }
 
     async fn serve_crowd(&self, id: CrowdId) {
-        let mut members = Vec::new();
+        let mut jobs = Vec::new();
         loop {
-            self.crowds.fill(&id, &mut members);
-            if members.is_empty() {
+            self.crowds.fill(&id, &mut jobs);
+            if jobs.is_empty() {
                 return;
             }
-            // A late member would leave the others too little time.
+            // A late job would leave the others too little time.
             let too_late = Instant::now() + 2 * COMMIT_TIME_MIN;
-            for late in members.extract_if(.., |member| member.job.deadline < too_late) {
+            for late in jobs.extract_if(.., |queued| queued.job.deadline < too_late) {
                 let _ = late.outcome.send(None);
             }
-            let outcomes = self.commit_together(&members).await;
-            for (member, outcome) in members.drain(..outcomes.len()).zip(outcomes) {
-                let _ = member.outcome.send(outcome); // Its connection may have been killed.
+            let outcomes = self.commit_together(&jobs).await;
+            for (queued, outcome) in jobs.drain(..outcomes.len()).zip(outcomes) {
+                let _ = queued.outcome.send(outcome); // Its connection may have been killed.
             }
         }
     }
 
-    /// Commits the first members, at least one, and returns their outcomes.
-    async fn commit_together(&self, members: &[Member]) -> Vec<Outcome> {
-        let Some(earliest) = members.iter().min_by_key(|member| member.job.deadline) else {
+    /// Commits the first jobs, at least one, and returns their outcomes.
+    async fn commit_together(&self, jobs: &[QueuedJob]) -> Vec<Outcome> {
+        let Some(earliest) = jobs.iter().min_by_key(|queued| queued.job.deadline) else {
             return Vec::new();
         };
         let call = KeyCall { is_withdrawn: None, ..earliest.job.call_now() };
-        match self.service.replica.transact(&call, |draft| self.run_members(draft, members)).await {
+        match self.service.replica.transact(&call, |draft| self.run_together(draft, jobs)).await {
             Ok(outcomes) => outcomes,
             Err(failure) => {
-                members.iter().map(|_| (!failure.is_refusal()).then(|| Err(failure.clone()))).collect()
+                jobs.iter().map(|_| (!failure.is_refusal()).then(|| Err(failure.clone()))).collect()
             }
         }
     }
 
-    async fn run_members(&self, mut draft: Draft, members: &[Member]) -> (Draft, Vec<Outcome>) {
+    async fn run_together(&self, mut draft: Draft, jobs: &[QueuedJob]) -> (Draft, Vec<Outcome>) {
         let begun = Instant::now();
         let mut outcomes = Vec::new();
-        for member in members {
+        for queued in jobs {
             let start = draft.checkpoint();
-            let mut done = self.run_job(&mut draft, &member.job, Extent::Light).await;
-            let is_closed = done.as_ref().is_some_and(|done| done.closes_draft);
+            // A job that is too heavy runs alone.
+            let mut done = self.run_job(&mut draft, &queued.job, Budget::Light).await.ok();
+            let is_closed = done.as_ref().is_some_and(Done::closes_draft);
             let mut replies = done.iter().flat_map(|done| &done.answered.replies);
             if draft.needs_author_since(start) || replies.any(Reply::awaits_fence) {
                 draft.roll_back(start);
-                member.job.liveness.begin_call();
+                queued.job.liveness.begin_call();
                 done = None;
             }
             outcomes.push(done.map(Ok));

@@ -1,5 +1,5 @@
-//! How a job gets to its commit. A light one goes at once, or with the [crowd](super::crowd) of its key. Heavy ones go
-//! one after the other, which bounds the memory and the processor time that they take from the node.
+//! How a job gets to its commit. A light one goes at once, or with the [crowd](super::crowd) of its key. A
+//! [heavy](super::heavy) one waits for its turn.
 
 use std::future::ready;
 use std::sync::{Arc, OnceLock};
@@ -8,45 +8,43 @@ use std::time::Duration;
 use holdfast_core::keys::{Draft, Key, TakeFence};
 use holdfast_redis::Reply;
 use holdfast_replica::requests::{COMMIT_TIME_MIN, CallFailure, TransactFailure, Unanswered};
-use tokio::sync::MutexGuard;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use super::crowd::{CrowdId, Entered, Place};
-use super::job::{Done, Extent, Job};
+use super::heavy::Lane;
+use super::job::{Budget, Done, Job, TooHeavy};
 use crate::redis::state::RedisService;
 
-/// After a heavy job, the next one waits about as long as its work has taken.
-const PAUSE_PER_WORK_NS: u64 = 10;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// What has become of a job's try as a light one.
 enum Tried {
     Done(Done),
-    TooHeavy,
+    TooHeavy(Lane),
     InCrowd(Place),
 }
 
 impl RedisService {
     /// Commits the job, or at least its first command.
-    pub(crate) async fn commit_job(&self, job: &Arc<Job>) -> Result<Done, TransactFailure> {
-        let mut extent = Extent::Light;
+    pub(super) async fn commit_job(&self, job: &Arc<Job>) -> Result<Done, TransactFailure> {
+        let mut budget = Budget::Light;
         let mut may_join_crowd = true;
         let mut done = loop {
-            match self.try_light(job, extent, may_join_crowd).await {
+            match self.try_light(job, budget, may_join_crowd).await {
                 Ok(Tried::Done(done)) => break done,
-                Ok(Tried::TooHeavy) => break Box::pin(self.commit_heavy(job)).await?,
+                Ok(Tried::TooHeavy(lane)) => break Box::pin(self.commit_heavy(job, lane)).await?,
                 Ok(Tried::InCrowd(place)) => match place.outcome(job.deadline).await {
                     Some(outcome) => break outcome?,
                     None => may_join_crowd = false,
                 },
                 // A quota or a limit refuses a whole entry. It must not hit the neighbours of the command that it means.
-                Err(failure) if failure.is_refusal() && extent == Extent::Light && job.steps.len() > 1 => {
-                    extent = Extent::FirstLight;
+                Err(failure) if failure.is_refusal() && budget == Budget::Light && job.commands.len() > 1 => {
+                    budget = Budget::FirstLight;
                 }
                 // A client that has gone cannot repeat its release. Its takes fail in the next run.
-                Err(TransactFailure::Failed(CallFailure::Unanswered(Unanswered::NoLeader(_))))
-                    if job.liveness.is_gone() && Instant::now() + COMMIT_TIME_MIN < job.deadline =>
-                {
+                Err(TransactFailure::Failed(CallFailure::Unanswered(
+                    Unanswered::NoLeader(_) | Unanswered::Overloaded(_),
+                ))) if job.liveness.is_gone() && Instant::now() + COMMIT_TIME_MIN < job.deadline => {
                     sleep(RETRY_DELAY).await;
                 }
                 Err(failure) => return Err(failure),
@@ -61,13 +59,16 @@ impl RedisService {
     async fn try_light(
         &self,
         job: &Arc<Job>,
-        extent: Extent,
+        budget: Budget,
         may_join_crowd: bool,
     ) -> Result<Tried, TransactFailure> {
         let first_of_crowd = &OnceLock::new();
         let run = |mut draft: Draft| async move {
             let start = draft.checkpoint();
-            let mut tried = self.run_job(&mut draft, job, extent).await.map_or(Tried::TooHeavy, Tried::Done);
+            let mut tried = match self.run_job(&mut draft, job, budget).await {
+                Ok(done) => Tried::Done(done),
+                Err(TooHeavy) => Tried::TooHeavy(Lane::of(&draft)),
+            };
             if may_join_crowd
                 && first_of_crowd.get().is_none()
                 && let Some(id) = CrowdId::of(job, &draft, start)
@@ -83,34 +84,6 @@ impl RedisService {
             (draft, tried)
         };
         self.service.replica.transact(&job.call_now(), run).await
-    }
-
-    /// Waits until no other heavy job runs, and there is room for a large reply. The guard has the start of the next job.
-    pub(crate) async fn heavy_turn(&self, deadline: Instant) -> Result<MutexGuard<'_, Instant>, Unanswered> {
-        let turn = async {
-            let next_start = self.next_heavy_start.lock().await;
-            sleep_until(*next_start).await;
-            self.unread.room().await;
-            next_start
-        };
-        self.metrics().count_heavy();
-        let busy = |_| Unanswered::NoLeader("this node is busy with other large commands and replies".into());
-        timeout_at(deadline - 2 * COMMIT_TIME_MIN, turn).await.map_err(busy)
-    }
-
-    async fn commit_heavy(&self, job: &Arc<Job>) -> Result<Done, TransactFailure> {
-        let mut next_start = self.heavy_turn(job.deadline).await?;
-        let run = |mut draft: Draft| async move {
-            let done = self
-                .run_job(&mut draft, job, Extent::Heavy)
-                .await
-                .expect("no job is too heavy for this extent");
-            let work = draft.work();
-            (draft, (done, work))
-        };
-        let (done, work) = self.service.replica.transact(&job.call_now(), run).await?;
-        *next_start = Instant::now() + Duration::from_nanos(work * PAUSE_PER_WORK_NS);
-        Ok(done)
     }
 
     /// Reads the fences of the takes that a job has just committed. One that has ended already has none.

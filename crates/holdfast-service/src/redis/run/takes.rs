@@ -8,7 +8,7 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::keys::{Checkpoint, Draft, Found, Key, Value};
 use holdfast_redis::Reply;
 
-use super::step::Step;
+use super::command::PreparedCommand;
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::state::{RedisService, is_warning_due};
 use crate::redis_clients::{Blocker, RefusedTake};
@@ -20,33 +20,34 @@ const REDLOCK_WINDOW_MS: u64 = 1_000;
 
 /// The takes of one run of a batch or a transaction.
 #[derive(Default)]
-pub(crate) struct TakeCounts {
-    pub(crate) granted: Vec<Key>,
+pub(super) struct TakeCounts {
+    pub(super) granted: Vec<Key>,
     refused: Vec<RefusedTake>,
     /// A key that was refused although it has just been taken with the same value, and the taker's connection.
     repeated: Option<(Key, u64)>,
 }
 
 impl TakeCounts {
-    pub(crate) fn add_refused(&mut self, later: Self) {
+    pub(super) fn add_refused(&mut self, later: Self) {
         self.refused.extend(later.refused);
         self.repeated = later.repeated.or(self.repeated.take());
     }
 
     /// Notes a command that has tried to take a lock and found it held.
-    pub(crate) fn note_refused(
+    pub(super) fn note_refused(
         &mut self,
         draft: &mut Draft,
         db: u8,
-        step: &Step,
+        command: &PreparedCommand,
         reply: &Reply,
         before: Checkpoint,
     ) {
-        if draft.checkpoint() != before || step.check.as_ref().is_some_and(|check| check.refusal().is_some())
+        if draft.checkpoint() != before
+            || command.check.as_ref().is_some_and(|check| check.refusal().is_some())
         {
             return;
         }
-        let Some((name, values)) = refused_take(step, reply) else { return };
+        let Some((name, values)) = refused_take(command, reply) else { return };
         let Ok(key) = Key::new(db, name) else { return };
         let token = values.iter().find(|value| value.len() >= TOKEN_LEN_MIN);
         let blocker = match (draft.peek(&key), draft.taker(&key)) {
@@ -71,9 +72,9 @@ impl TakeCounts {
 }
 
 /// The key and the possible values of a command without effects, if it is a take.
-fn refused_take<'a>(step: &'a Step, reply: &Reply) -> Option<(&'a Bytes, &'a [Bytes])> {
-    let args = &step.request.args;
-    match (&step.script, step.request.command.name) {
+fn refused_take<'a>(command: &'a PreparedCommand, reply: &Reply) -> Option<(&'a Bytes, &'a [Bytes])> {
+    let args = &command.request.args;
+    match (&command.script, command.request.command.name) {
         (Some(Ok((cached, eval))), _) if cached.may_take => Some((eval.keys.first()?, &eval.arguments)),
         (None, "set")
             if !reply.is_error() && args[3..].iter().any(|option| option.eq_ignore_ascii_case(b"nx")) =>
@@ -87,7 +88,7 @@ fn refused_take<'a>(step: &'a Step, reply: &Reply) -> Option<(&'a Bytes, &'a [By
 
 impl RedisService {
     /// Counts the takes of the run whose replies the client gets.
-    pub(crate) fn count_takes(&self, takes: TakeCounts, caller: &RedisCaller) {
+    pub(super) fn count_takes(&self, takes: TakeCounts, caller: &RedisCaller) {
         let count = |key: &Key, code| {
             self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).answered(code);
         };

@@ -8,7 +8,8 @@ use holdfast_core::keys::{Draft, Key};
 use holdfast_redis::{Access, Reply};
 use holdfast_replica::requests::KeyCall;
 
-use super::job::{Answered, Grouping, Job, is_own_take};
+use super::checks::is_own_take;
+use super::job::{Answered, Job, JobKind};
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
@@ -84,10 +85,10 @@ impl RedisService {
         let deadline = caller.deadline();
         let call = self.admit_as(caller, Operation::RunCommands, "exec").await?;
         let check = self.command_check(caller, "exec");
-        let steps = within(deadline, self.prepare(requests, call.caller_name(), |_| check.clone())).await?;
-        let grouping = Grouping::Transaction(watches);
-        let job =
-            Arc::new(Job { call, db: caller.db, steps, grouping, liveness: liveness.clone(), deadline });
+        let commands =
+            within(deadline, self.prepare(requests, call.caller_name(), |_| check.clone())).await?;
+        let kind = JobKind::Transaction(watches);
+        let job = Arc::new(Job { call, db: caller.db, commands, kind, liveness: liveness.clone(), deadline });
         let result = self.commit_job(&job).await.map_err(error_of);
         check.inspect(|check| check.finish(result.as_ref().err().map(|error| error.code())));
         let done = result.map_err(|error| reply_of(&error))?;

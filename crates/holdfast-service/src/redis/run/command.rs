@@ -15,18 +15,18 @@ use crate::redis::scripts::cache::CachedScript;
 use crate::redis::state::RedisService;
 
 /// A command that is ready to run any number of times.
-pub(crate) struct Step {
-    pub(crate) request: Request,
+pub(super) struct PreparedCommand {
+    pub(super) request: Request,
     /// For `EVAL` and its variants.
-    pub(crate) script: Option<Result<(CachedScript, Eval), Reply>>,
-    pub(crate) check: Option<Arc<CommandCheck>>,
+    pub(super) script: Option<Result<(CachedScript, Eval), Reply>>,
+    pub(super) check: Option<Arc<CommandCheck>>,
     /// For `PUBLISH`: the subscribers at other nodes.
     receivers_elsewhere: i64,
 }
 
-impl Step {
+impl PreparedCommand {
     /// The hash of its script, or else the name of its command.
-    pub(crate) fn name(&self) -> &str {
+    pub(super) fn name(&self) -> &str {
         match &self.script {
             Some(Ok((cached, _))) => cached.script.sha(),
             Some(Err(_)) | None => self.request.command.name,
@@ -44,19 +44,19 @@ impl RedisService {
     }
 
     /// Fetches what the commands need from outside of the key space.
-    pub(crate) async fn prepare(
+    pub(super) async fn prepare(
         &self,
         requests: &[Request],
         caller: Option<&str>,
         check_of: impl Fn(&Request) -> Option<Arc<CommandCheck>>,
-    ) -> Vec<Step> {
-        let mut steps = Vec::with_capacity(requests.len());
+    ) -> Vec<PreparedCommand> {
+        let mut commands = Vec::with_capacity(requests.len());
         for request in requests {
             let script = match request.command.kind {
                 Kind::Script => Some(self.script_of(&request.args, caller).await),
                 Kind::Read | Kind::Write | Kind::Connection => None,
             };
-            steps.push(Step {
+            commands.push(PreparedCommand {
                 request: request.clone(),
                 script,
                 check: check_of(request),
@@ -64,15 +64,15 @@ impl RedisService {
             });
         }
         let publishing: Vec<_> =
-            steps.iter_mut().filter(|step| step.request.command.name == "publish").collect();
+            commands.iter_mut().filter(|command| command.request.command.name == "publish").collect();
         if !publishing.is_empty() {
-            let channels = publishing.iter().map(|step| step.request.args[1].to_vec()).collect();
+            let channels = publishing.iter().map(|command| command.request.args[1].to_vec()).collect();
             let counts = Box::pin(self.peers.count_receivers(channels)).await;
-            for (step, count) in publishing.into_iter().zip(counts) {
-                step.receivers_elsewhere = count as i64;
+            for (command, count) in publishing.into_iter().zip(counts) {
+                command.receivers_elsewhere = count as i64;
             }
         }
-        steps
+        commands
     }
 
     /// An environment without limits to rights.
@@ -89,30 +89,30 @@ impl RedisService {
         }
     }
 
-    pub(crate) async fn run_step(
+    pub(super) async fn execute_command(
         &self,
-        step: &Step,
+        command: &PreparedCommand,
         draft: &mut Draft,
         environment: &mut Environment,
         caller: Option<&str>,
     ) -> Outcome {
-        if let Some(check) = step.check.clone() {
+        if let Some(check) = command.check.clone() {
             environment.rights = Arc::new(move |access, name| check.allows(access, name));
         }
         let begun = Instant::now();
-        let mut outcome = match &step.script {
-            None => Outcome::from(execute(draft, &step.request.args, environment)),
+        let mut outcome = match &command.script {
+            None => Outcome::from(execute(draft, &command.request.args, environment)),
             Some(Err(reply)) => Outcome::from(reply.clone()),
             Some(Ok((cached, eval))) => {
                 self.engine.eval(&cached.script, eval, draft, environment, caller).await
             }
         };
-        self.metrics().count_run(step.request.command, begun.elapsed());
+        self.metrics().count_run(command.request.command, begun.elapsed());
         if let Reply::Integer(count) = &mut outcome.reply {
-            *count += step.receivers_elsewhere;
+            *count += command.receivers_elsewhere;
         }
         if outcome.reply.error_kind() == Some(ErrorKind::NoPerm)
-            && let Some(refusal) = step.check.as_ref().and_then(|check| check.refusal())
+            && let Some(refusal) = command.check.as_ref().and_then(|check| check.refusal())
         {
             outcome.reply = reply_of(&refusal);
         }
