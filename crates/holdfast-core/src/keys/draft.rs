@@ -7,6 +7,7 @@ use triomphe::Arc;
 
 use crate::keys::budget::Budget;
 use crate::keys::overlay::{Base, Overlay};
+use crate::keys::size::{ITEM_BYTES, Size, size_of_effect};
 use crate::keys::space::Entries;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
@@ -16,7 +17,6 @@ use crate::time::units::ClusterTime;
 use crate::transactions::effect::{Change, Effect, Refusal};
 use crate::transactions::entry::{Entry, Take};
 use crate::transactions::key::{DATABASES, Key};
-use crate::transactions::limits::{EFFECTS_MAX, TRANSACTION_BYTES_MAX};
 use crate::transactions::transaction::{ClockReading, Condition, Proposal, Step};
 use crate::transactions::value::Value;
 use crate::values::ids::{Fence, SessionId};
@@ -26,8 +26,6 @@ use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 use crate::values::work;
 
-/// What a read or an effect counts towards [`TRANSACTION_BYTES_MAX`] beside its bytes.
-const ITEM_BYTES: usize = 24;
 /// About the memory of a condition beside its key's name.
 const READ_MEMORY_BYTES: usize = 96;
 /// The takes of a draft have fences that no real take has.
@@ -40,9 +38,8 @@ pub struct Draft {
     pub(super) overlay: Overlay,
     pub(super) steps: Vec<Step>,
     reads: BTreeMap<Key, Read>,
-    /// The bytes of the reads, and of the steps.
     pub(super) read_bytes: usize,
-    step_bytes: usize,
+    size: Size,
     /// Counts the calls of [`Draft::begin_command`].
     command: u32,
     /// Whether it has read the time or a TTL.
@@ -154,7 +151,7 @@ impl Draft {
             steps: Vec::new(),
             reads: BTreeMap::new(),
             read_bytes: 0,
-            step_bytes: 0,
+            size: Size::default(),
             command: 0,
             reads_clock: false,
             reads_unix_time: false,
@@ -228,12 +225,10 @@ impl Draft {
     /// Applies an effect to the draft. Only [`Change::Set`] does not read its key.
     pub fn apply(&mut self, effect: Effect) -> Result<(), Refusal> {
         let key = effect.key().cloned();
-        let bytes = size_of_effect(&effect);
+        let size = self.size.with(&effect);
         let is_blind = matches!(effect, Effect::Write(_, Change::Set(..)));
         let was_absent = key.as_ref().is_some_and(|key| !is_blind && self.peek(key) == Found::Absent);
-        if self.steps.len() == EFFECTS_MAX
-            || self.read_bytes + self.step_bytes + bytes > TRANSACTION_BYTES_MAX
-        {
+        if !size.fits(self.read_bytes) {
             return Err(self.budget.overflow(Refusal::TransactionTooLarge));
         }
         let work = self.work_of(&effect);
@@ -252,7 +247,7 @@ impl Draft {
         // Removing from an absent key needs no log entry.
         let stays_absent = was_absent && key.is_some_and(|key| self.entry(&key).is_none());
         if !stays_absent {
-            self.step_bytes += bytes;
+            self.size = size;
             self.budget.of_effects += work;
             self.steps.push(step);
         }
@@ -289,7 +284,7 @@ impl Draft {
             self.stage(step).expect("it was applied before");
         }
         self.budget.count(self.budget.of_effects);
-        self.step_bytes = steps.iter().map(|step| size_of_effect(&step.effect)).sum();
+        self.size = steps.iter().fold(Size::default(), |size, step| size.with(&step.effect));
         self.steps = steps;
     }
 
@@ -352,7 +347,7 @@ impl Draft {
 
     /// What it has read and done. A draft without effects may have any size.
     pub fn into_proposal(self) -> Result<Proposal, Refusal> {
-        if self.has_effects() && self.read_bytes + self.step_bytes > TRANSACTION_BYTES_MAX {
+        if self.has_effects() && !self.size.fits(self.read_bytes) {
             return Err(Refusal::TransactionTooLarge);
         }
         let clock = ClockReading { now: self.overlay.now, epoch_unix_ms: self.source.epoch_unix_ms };
@@ -433,10 +428,4 @@ impl Draft {
         let ends = lock.holders.iter().filter_map(end_of_hold).chain(lock.delayed_until());
         ends.max().unwrap_or(self.overlay.now.after(UNKNOWN_MS))
     }
-}
-
-fn size_of_effect(effect: &Effect) -> usize {
-    let name = effect.key().map_or(0, |key| key.name().len());
-    let source = if let Effect::Write(_, Change::CopyOf(source)) = effect { source.name().len() } else { 0 };
-    ITEM_BYTES + name + source + effect.blobs().map(|blob| blob.len()).sum::<usize>()
 }

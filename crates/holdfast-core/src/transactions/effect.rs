@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::transactions::key::{Blob, Key};
 use crate::transactions::limits::{
-    COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
+    COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, REMOVAL_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
 };
 use crate::transactions::value::Score;
 use crate::values::version::ClusterVersion;
@@ -124,7 +124,7 @@ pub enum Refusal {
     CollectionFull,
     /// The transaction has no room.
     #[error(
-        "a transaction or script makes at most {EFFECTS_MAX} changes, and its keys and values have at most {TRANSACTION_BYTES_MAX} bytes"
+        "a transaction or script makes at most {EFFECTS_MAX} changes, and its keys and values have at most {TRANSACTION_BYTES_MAX} bytes; removals of elements may have {REMOVAL_BYTES_MAX} more"
     )]
     TransactionTooLarge,
     /// The commands have used up their budget.
@@ -155,6 +155,21 @@ impl Effect {
             Self::Write(key, _) => Some(key),
             Self::Publish { .. } | Self::Flush(_) => None,
         }
+    }
+
+    /// Whether it only removes elements from a collection.
+    pub(crate) fn is_removal(&self) -> bool {
+        let Self::Write(_, change) = self else { return false };
+        matches!(
+            change,
+            Change::HashDelete(_)
+                | Change::SetRemove(_)
+                | Change::SortedSetRemove(_)
+                | Change::SortedSetRemoveRange { .. }
+                | Change::ListPop(..)
+                | Change::ListRemove { .. }
+                | Change::ListTrim { .. }
+        )
     }
 
     /// The cluster version that introduced it.

@@ -5,7 +5,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use holdfast_core::keys::Draft;
-use holdfast_lua::Outcome;
+use holdfast_lua::{Outcome, Shortfall};
 use holdfast_redis::{Environment, ErrorKind, Eval, Kind, Reply, Rights, execute, execute_stateless};
 
 use crate::checks::CommandCheck;
@@ -104,7 +104,7 @@ impl RedisService {
             None => Outcome::from(execute(draft, &command.request.args, environment)),
             Some(Err(reply)) => Outcome::from(reply.clone()),
             Some(Ok((cached, eval))) => {
-                self.engine.eval(&cached.script, eval, draft, environment, caller).await
+                with_advice(self.engine.eval(&cached.script, eval, draft, environment, caller).await, eval)
             }
         };
         self.metrics().count_run(command.request.command, begun.elapsed());
@@ -118,4 +118,22 @@ impl RedisService {
         }
         outcome
     }
+}
+
+/// Each script of Redisson's fair lock first removes all dead waiters. If they are too many, only an operator can.
+fn with_advice(mut outcome: Outcome, eval: &Eval) -> Outcome {
+    let key = |prefix: &str| {
+        let key = eval.keys.iter().find(|key| key.starts_with(prefix.as_bytes()))?;
+        Some(String::from_utf8_lossy(key))
+    };
+    if outcome.shortfall == Some(Shortfall::Limit)
+        && let Reply::Error(error) = &outcome.reply
+        && let (Some(queue), Some(timeouts)) = (key("redisson_lock_queue:"), key("redisson_lock_timeout:"))
+    {
+        outcome.reply = Reply::error(format!(
+            "{}. If this fair lock has too many dead waiters, delete the keys '{queue}' and '{timeouts}' with one DEL",
+            String::from_utf8_lossy(&error.line)
+        ));
+    }
+    outcome
 }

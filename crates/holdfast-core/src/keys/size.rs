@@ -1,0 +1,40 @@
+//! The size of a draft's effects. Only drafts check it, so its limits belong to no cluster version.
+
+use crate::transactions::effect::{Change, Effect};
+use crate::transactions::limits::{EFFECTS_MAX, REMOVAL_BYTES_MAX, TRANSACTION_BYTES_MAX};
+
+/// What a read or an effect counts towards [`TRANSACTION_BYTES_MAX`] beside its bytes.
+pub(super) const ITEM_BYTES: usize = 24;
+
+/// Removals of elements count apart. A script that cleans up what many others have added would otherwise fail for ever.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Size {
+    effects: usize,
+    bytes: usize,
+    removal_bytes: usize,
+}
+
+impl Size {
+    pub(super) fn with(mut self, effect: &Effect) -> Self {
+        if effect.is_removal() {
+            self.removal_bytes += size_of_effect(effect);
+        } else {
+            self.effects += 1;
+            self.bytes += size_of_effect(effect);
+        }
+        self
+    }
+
+    /// Whether the effects fit into a transaction whose reads have so many bytes.
+    pub(super) fn fits(self, read_bytes: usize) -> bool {
+        self.effects <= EFFECTS_MAX
+            && read_bytes + self.bytes <= TRANSACTION_BYTES_MAX
+            && self.removal_bytes <= REMOVAL_BYTES_MAX
+    }
+}
+
+pub(super) fn size_of_effect(effect: &Effect) -> usize {
+    let name = effect.key().map_or(0, |key| key.name().len());
+    let source = if let Effect::Write(_, Change::CopyOf(source)) = effect { source.name().len() } else { 0 };
+    ITEM_BYTES + name + source + effect.blobs().map(|blob| blob.len()).sum::<usize>()
+}
