@@ -5,6 +5,7 @@
 
 mod pollers;
 mod registries;
+mod signals;
 mod sleepers;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,8 +25,9 @@ use self::pollers::Pollers;
 pub(crate) use self::pollers::{Blocker, RefusedTake};
 use self::registries::Registries;
 pub(crate) use self::registries::{Registry, ReleaseMessage};
+pub(crate) use self::signals::{Listen, Signal};
 use self::sleepers::Sleepers;
-pub(crate) use self::sleepers::{Signal, Sleeping};
+pub(crate) use self::sleepers::{Sleep, Sleeping};
 use crate::metrics::RedisMetrics;
 use crate::question::{Payload, Question};
 

@@ -34,14 +34,13 @@ async fn a_sleeper_at_another_node_counts_as_waiting_and_wakes_at_a_forced_end()
     let client = cluster.client(1);
     for (lock, sleep, method, woken) in [
         ("lock:a", "BLPOP lock-signal:a 0", "blocked", "[lock-signal:a, 1]"),
-        ("b:lock", "BLPOP b:wake-up 0", "blocked", "nil"),
         (
             "c",
             "SUBSCRIBE redisson_lock__channel:{c}",
             "subscribed",
             "[message, redisson_lock__channel:{c}, 0]",
         ),
-        ("d", "SUBSCRIBE released:d", "subscribed", "[message, released:d, 0]"),
+        ("{d}:e", "SUBSCRIBE redisson_rwlock:{d}:e", "subscribed", "[message, redisson_rwlock:{d}:e, 0]"),
     ] {
         let take = format!("SETNX {lock} t");
         assert_eq!(cluster.node(2).redis().await.pipeline(&["CLIENT SETNAME dead", &take]).await, "[OK, 1]");
@@ -98,20 +97,7 @@ async fn a_poller_counts_once_on_any_connections_and_the_loser_of_a_race_does_no
 }
 
 #[tokio::test]
-async fn a_consumer_that_has_lost_a_race_stops_counting_when_that_hold_ends() {
-    let cluster = start(1, &[]).await;
-    for pop in ["BLPOP jobs:cron 0", "BLPOP lock:cron:jobs 0"] {
-        let (mut holder, mut consumer) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
-        assert_eq!(holder.ask("SETNX lock:cron t").await, "1");
-        consumer.send(&["SETNX lock:cron u", pop]).await;
-        waiters_become(&cluster.client(1), "lock:cron", &["blocked"]).await;
-        assert_eq!(holder.ask("DEL lock:cron").await, "1");
-        waiters_become(&cluster.client(1), "lock:cron", &[]).await;
-    }
-}
-
-#[tokio::test]
-async fn a_client_that_gives_up_and_sleeps_on_another_name_is_neither_counted_nor_woken() {
+async fn a_client_that_gives_up_and_sleeps_on_a_similar_name_is_neither_counted_nor_woken() {
     let cluster = start(1, &[]).await;
     let client = cluster.client(1);
     let mut holder = cluster.node(1).redis().await;
@@ -122,18 +108,18 @@ async fn a_client_that_gives_up_and_sleeps_on_another_name_is_neither_counted_no
         assert_eq!(redis.reply().await, "0");
         redis
     };
-    let mut consumer = refused("BLPOP jobs 0").await;
-    let mut listener = refused("SUBSCRIBE news").await;
+    let mut consumer = refused("BLPOP jobs:cron 0").await;
+    let mut listener = refused("SUBSCRIBE lock:cron:news").await;
     listener.reply().await.has("subscribe");
-    let mut waiter = refused("SUBSCRIBE released:cron").await;
+    let mut waiter = refused("SUBSCRIBE redisson_lock__channel:{lock:cron}").await;
     waiter.reply().await.has("subscribe");
     assert_eq!(waiters(&client, "lock:cron").await, ["subscribed"]);
 
     typed(client.url(), "force-release-all dead --reason leaked").await.ok();
-    assert_eq!(waiter.reply().await, "[message, released:cron, 0]");
-    assert_eq!(holder.pipeline(&["RPUSH jobs first", "PUBLISH news first"]).await, "[1, 1]");
-    assert_eq!(consumer.reply().await, "[jobs, first]");
-    assert_eq!(listener.reply().await, "[message, news, first]");
+    assert_eq!(waiter.reply().await, "[message, redisson_lock__channel:{lock:cron}, 0]");
+    assert_eq!(holder.pipeline(&["RPUSH jobs:cron first", "PUBLISH lock:cron:news first"]).await, "[1, 1]");
+    assert_eq!(consumer.reply().await, "[jobs:cron, first]");
+    assert_eq!(listener.reply().await, "[message, lock:cron:news, first]");
 }
 
 #[tokio::test]

@@ -42,15 +42,8 @@ pub(crate) struct ReleaseMessage {
 }
 
 impl Registry {
-    /// None if Spring makes no such subscription.
-    pub(crate) fn new(owner: &Owner, subscription: &[u8], is_pattern: bool) -> Option<Self> {
-        let suffix = if is_pattern { "-channel:*" } else { "-channel" };
-        let name = subscription.strip_suffix(suffix.as_bytes())?.to_vec();
-        Some(Self {
-            owner: owner.clone(),
-            name,
-            pattern: is_pattern.then(|| Bytes::copy_from_slice(subscription)),
-        })
+    pub(crate) fn new(owner: &Owner, name: &str, pattern: Option<Bytes>) -> Self {
+        Self { owner: owner.clone(), name: name.into(), pattern }
     }
 
     fn release_message(&self, key: &Key) -> ReleaseMessage {
@@ -252,9 +245,9 @@ mod tests {
     }
 
     /// Refuses bursts of takes, ten seconds apart.
-    async fn after_bursts(channel: &str, bursts: &[usize]) -> (Registries, Arc<Registry>) {
+    async fn after_bursts(name: &str, bursts: &[usize]) -> (Registries, Arc<Registry>) {
         let registries = Registries::default();
-        let registry = registries.subscribed(Registry::new(&owner(), channel.as_bytes(), false).unwrap());
+        let registry = registries.subscribed(Registry::new(&owner(), name, None));
         let take = RefusedTake { key: key(), token: Some(1), blocker: Blocker::NativeLock };
         for takes in bursts {
             sleep(Duration::from_secs(10)).await;
@@ -275,7 +268,7 @@ mod tests {
             ("tryLock in a loop", &[2, 3, 3], Some(20_000)),
             ("lock after a tryLock", &[1, 2], Some(0)),
         ] {
-            let (registries, _registry) = after_bursts("app-channel", bursts).await;
+            let (registries, _registry) = after_bursts("app", bursts).await;
             assert_eq!(
                 registries.waiters(None).pop().map(|(_, waiter)| waiter.waiting_ms),
                 waiting_ms,
@@ -286,7 +279,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_first_call_of_a_registry_counts_from_its_subscription_until_it_gives_up() {
-        let (registries, _registry) = after_bursts("app-channel", &[]).await;
+        let (registries, _registry) = after_bursts("app", &[]).await;
         let take = RefusedTake { key: key(), token: Some(1), blocker: Blocker::NativeLock };
         let is_asleep = [(); 2].map(|()| registries.refused(&key().display_name(), &take, &owner(), 1));
         assert_eq!(is_asleep, [true, false]);
@@ -294,20 +287,19 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_waiter_counts_until_the_hold_or_its_subscription_ends() {
-        let (registries, _registry) = after_bursts("app-channel", &[2]).await;
+        let (registries, _registry) = after_bursts("app", &[2]).await;
         for (fence, waiters) in [(7, 1), (7, 1), (8, 0)] {
             registries.review(&[(key().display_name(), Some(Fence(fence)))]);
             assert_eq!(registries.waiters(None).len(), waiters);
         }
-        let (unsubscribed, _) = after_bursts("app-channel", &[2]).await;
+        let (unsubscribed, _) = after_bursts("app", &[2]).await;
         assert!(unsubscribed.waiters(None).is_empty());
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_forced_end_wakes_only_a_registry_that_the_lock_has_refused() {
-        for (channel, takes, messages) in [("app-channel", 2, 1), ("app-channel", 0, 0), ("ap-channel", 2, 0)]
-        {
-            let (registries, _registry) = after_bursts(channel, &[takes]).await;
+        for (name, takes, messages) in [("app", 2, 1), ("app", 0, 0), ("ap", 2, 0)] {
+            let (registries, _registry) = after_bursts(name, &[takes]).await;
             assert_eq!(registries.release_messages(&[key().display_name()].into()).len(), messages);
         }
     }

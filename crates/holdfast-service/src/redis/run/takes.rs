@@ -102,7 +102,7 @@ impl RedisService {
             }
             count(&take.key, Some(ErrorCode::Held));
             self.service.count_refusal(&name, owner);
-            clients.sleepers.refused(&name, &take.key, owner, *connection);
+            clients.sleepers.refused(&take.key, owner, *connection);
             if clients.registries.refused(&name, take, owner, *connection) {
                 clients.pollers.stop(&take.key, *connection);
             }

@@ -10,7 +10,7 @@ use holdfast_core::WaitMethod;
 use holdfast_core::keys::{Draft, Found, Key, Value};
 use holdfast_redis::{Access, BlockingPop, ErrorKind, Reply, blocking_timeout, execute};
 use holdfast_replica::requests::{Consistency, KeyCall};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep_until};
 
 use super::key_listeners::{Listening, Ticket};
@@ -20,7 +20,7 @@ use crate::redis::connection::caller::{RedisCaller, Request};
 use crate::redis::connection::liveness::{ClientLiveness, Taking};
 use crate::redis::errors::{error_of, reply_of, within};
 use crate::redis::state::RedisService;
-use crate::redis_clients::Signal;
+use crate::redis_clients::{Listen, Signal, Sleeping};
 
 /// How soon a waiter looks again while an earlier one has not taken its element.
 const TURN_INTERVAL: Duration = Duration::from_millis(20);
@@ -72,8 +72,7 @@ impl RedisService {
         let mut turn = None;
         let mut _blocked = None;
         let mut _sleeping = None;
-        let forced = Arc::new(Notify::new());
-        let signal = Signal { method: WaitMethod::Blocked, db: caller.db, name: &request.args[1] };
+        let (signal, mut signalled) = mpsc::channel(1);
         loop {
             let filled = match self.look(&pop, turn.take()).await? {
                 Look::Answered(reply) => return Ok(reply),
@@ -95,8 +94,7 @@ impl RedisService {
             }
             if !pop.has_blocked {
                 _blocked = Some(self.begin_blocking(&pop.call)?);
-                let forced = forced.clone();
-                _sleeping = self.begin_sleep(caller, &signal, move || forced.notify_one());
+                _sleeping = self.sleep_on_signal(&pop, signal.clone());
                 pop.has_blocked = true;
                 liveness.set_taking(Taking::AmongOther);
             }
@@ -110,7 +108,7 @@ impl RedisService {
             tokio::select! {
                 () = wake.notified() => {}
                 () = until(next_look) => {}
-                () = forced.notified() => return Ok(forced_end(request, &signal)),
+                Some(element) = signalled.recv() => return Ok(element),
                 () = liveness.gone() => return Ok(Reply::NullArray),
                 () = &mut stop => return Err(shutting_down()),
             }
@@ -153,6 +151,18 @@ impl RedisService {
             Reply::error(format!(
                 "ERR quota_full: This caller may have {limit} waits at this node. Nothing was done."
             ))
+        })
+    }
+
+    /// If the list is a library's signal, a forced end of its lock sends the reply that a release would cause.
+    fn sleep_on_signal(&self, pop: &Pop<'_>, signal: mpsc::Sender<Reply>) -> Option<Sleeping> {
+        let ("blpop", [_, list, _timeout]) = (pop.request.command.name, &pop.request.args[..]) else {
+            return None;
+        };
+        let Signal::Lock { names, payload } = Signal::of(Listen::Pop, list)? else { return None };
+        let reply = Reply::Array(vec![Reply::Bulk(list.clone()), Reply::bulk(payload)]);
+        self.begin_sleep(pop.caller, WaitMethod::Blocked, &names, move || {
+            drop(signal.try_send(reply.clone()))
         })
     }
 
@@ -224,14 +234,6 @@ impl RedisService {
             }
             None => Look::Filled(filled),
         }
-    }
-}
-
-/// python-redis-lock takes null for the end of its timeout, so it gets the element that its release would have pushed.
-fn forced_end(request: &Request, signal: &Signal<'_>) -> Reply {
-    match request.command.name == "blpop" && signal.known_lock().is_some() {
-        true => Reply::Array(vec![Reply::Bulk(request.args[1].clone()), Reply::bulk("1")]),
-        false => Reply::NullArray,
     }
 }
 

@@ -6,18 +6,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_api::latest::RedisClients;
+use holdfast_core::keys::Key;
 use holdfast_core::{Cause, EventKind, LockName, LockTable, WaitMethod};
 use holdfast_replica::requests::Consistency;
 
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::pubsub::channels::{Subscriber, Topic};
 use crate::redis::state::RedisService;
-use crate::redis_clients::{Registry, Signal, Sleeping};
+use crate::redis_clients::{Listen, Registry, Signal, Sleep, Sleeping};
 
 /// Looking at the events in intervals costs a grant nothing.
 const INTERVAL: Duration = Duration::from_millis(200);
-/// What Redisson publishes at a release.
-const RELEASE_MESSAGE: &str = "0";
 
 impl RedisService {
     /// Sets, once, who lists the open connections of this node. Each item is one connection.
@@ -25,15 +24,22 @@ impl RedisService {
         self.service.redis_clients.list_connections.get_or_init(|| Box::new(list));
     }
 
-    /// Counts the client as a waiter, if it seems to sleep for a lock.
-    pub(crate) fn begin_sleep(
+    /// Counts the client as a waiter for the lock that has one of these names.
+    pub(super) fn begin_sleep(
         &self,
         caller: &RedisCaller,
-        signal: &Signal<'_>,
+        method: WaitMethod,
+        names: &[String],
         wake: impl Fn() + Send + 'static,
     ) -> Option<Sleeping> {
         let clients = &self.service.redis_clients;
-        let sleeping = clients.sleepers.begin(signal, &caller.owner, caller.connection, wake)?;
+        let sleeping = clients.sleepers.begin(Sleep {
+            owner: caller.owner.clone(),
+            connection: caller.connection,
+            method,
+            locks: names.iter().filter_map(|name| Key::new(caller.db, name.as_bytes()).ok()).collect(),
+            wake: Box::new(wake),
+        })?;
         clients.pollers.stop(&sleeping.key, caller.connection);
         Some(sleeping)
     }
@@ -46,15 +52,23 @@ impl RedisService {
         topic: Topic,
         name: Bytes,
     ) {
-        if let Some(registry) = Registry::new(&caller.owner, &name, topic == Topic::Pattern) {
-            let registry = self.service.redis_clients.registries.subscribed(registry);
-            subscriber.registries[topic as usize].insert(name.clone(), registry);
-        }
-        if topic == Topic::Channel {
-            let signal = Signal { method: WaitMethod::Subscribed, db: caller.db, name: &name };
-            let sleeping =
-                self.begin_sleep(caller, &signal, subscriber.sender(name.clone(), RELEASE_MESSAGE));
-            subscriber.sleeps.extend(sleeping.map(|sleeping| (name, sleeping)));
+        let listen = match topic {
+            Topic::Channel => Listen::Channel,
+            Topic::Pattern => Listen::Pattern,
+        };
+        match Signal::of(listen, &name) {
+            Some(Signal::Lock { names, payload }) => {
+                let wake = subscriber.sender(name.clone(), payload);
+                let sleeping = self.begin_sleep(caller, WaitMethod::Subscribed, &names, wake);
+                subscriber.sleeps.extend(sleeping.map(|sleeping| (name, sleeping)));
+            }
+            Some(Signal::Registry(registry)) => {
+                let pattern = (topic == Topic::Pattern).then(|| name.clone());
+                let registry = Registry::new(&caller.owner, &registry, pattern);
+                let registry = self.service.redis_clients.registries.subscribed(registry);
+                subscriber.registries[topic as usize].insert(name, registry);
+            }
+            None => {}
         }
     }
 
@@ -64,7 +78,7 @@ impl RedisService {
         loop {
             tokio::time::sleep(INTERVAL).await;
             clients.pollers.prune();
-            let locks = [clients.sleepers.locks_to_review(), clients.registries.locks_to_review()].concat();
+            let locks = clients.registries.locks_to_review();
             let look = |table: &LockTable, _| {
                 let with_hold = |name: &LockName| (name.clone(), table.highest_of_holders(name));
                 (table.event_history(), locks.iter().map(with_hold).collect::<Vec<_>>())
@@ -84,7 +98,6 @@ impl RedisService {
                 }
             }
             clients.registries.review(&holds);
-            clients.sleepers.review(holds);
         }
     }
 }
