@@ -103,6 +103,14 @@ def test_redis_cli_scans_for_locks(nodes, protocol):
     assert set(shell(f"redis-cli {protocol} -u redis://{nodes[1]} --scan --pattern '{prefix}:*'")) == names
 
 
+def test_redis_cli_finds_the_biggest_keys(own_node):
+    for command in ["SET string 12345", "HSET hash a 1", "RPUSH list a", "SADD set a", "ZADD zset 1 a"]:
+        own_node.ask(*command.split())
+    found = [line for line in shell(f"redis-cli -u redis://{own_node} --bigkeys") if line.startswith("Biggest")]
+    assert len(found) == 5
+    assert any(line.endswith("has 5 bytes") for line in found)
+
+
 def test_the_example_of_the_readme_runs(nodes, capsys):
     example = (HERE / "../../README.md").read_text().split("```py\n")[1].split("```")[0]
     exec(example.replace("localhost:17301", f"{nodes[0].host}:{nodes[0].port}"), {})

@@ -91,6 +91,7 @@ static COMMANDS: &[Command] = &[
     write("psetex", 4, Keys::First, strings::psetex),
     write("getset", 3, Keys::First, strings::getset),
     end_or_extend("getdel", 2, Keys::First, strings::getdel),
+    read("strlen", 2, Keys::First, strings::strlen),
     read("getrange", 4, Keys::First, strings::getrange),
     read("mget", -2, Keys::All, strings::mget),
     write("mset", -3, Keys::EverySecond, strings::mset),

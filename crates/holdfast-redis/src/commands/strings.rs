@@ -149,6 +149,11 @@ pub(crate) fn getdel(call: &mut CommandContext<'_>) -> Answer {
     Ok(bulk(&value))
 }
 
+pub(crate) fn strlen(call: &mut CommandContext<'_>) -> Answer {
+    let value = string(&call.draft.get(&call.key()?))?;
+    Ok(Reply::count(value.map_or(0, |value| value.len())))
+}
+
 pub(crate) fn getrange(call: &mut CommandContext<'_>) -> Answer {
     let (first, last) = (integer(&call.parts[2])?, integer(&call.parts[3])?);
     let value = string(&call.draft.get(&call.key()?))?;

@@ -17,6 +17,7 @@ const TEMPLATES: &[&str] = &[
     "GET string",
     "GETSET string value",
     "GETDEL string",
+    "STRLEN string",
     "GETRANGE string index index",
     "MGET string key key?",
     "MSET string value string value",
