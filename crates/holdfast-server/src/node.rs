@@ -5,6 +5,7 @@ mod ports;
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +33,7 @@ use crate::listener::sockets::{ClientListeners, Listeners, listen_error};
 use crate::listener::{
     AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, PortKind, ProbeResponder, auxiliary, stop_requested,
 };
-use crate::redis::{RELEASE_TIMEOUT, RedisPort};
+use crate::redis::{Loading, RELEASE_TIMEOUT, RedisPort};
 use crate::tls::Transport;
 use crate::traces::Traces;
 use crate::{health, routes};
@@ -125,11 +126,17 @@ impl Node {
         });
         let mode = if config.join.is_empty() { StartMode::Form } else { StartMode::Join };
         // A task of its own: opening a folder may keep this one busy for seconds.
-        let client_listeners = Arc::new(client_listeners);
+        let client_listeners = Arc::new(redis_sockets.add_to(client_listeners)?);
         let mut startup_server = JoinSet::new();
-        let opening = || http_port(routes::startup_router(), &transport);
-        startup_server.spawn(auxiliary::serve_while_opening(client_listeners.clone(), opening()));
-        startup_server.spawn(auxiliary::serve(health_listeners.clone(), opening()));
+        startup_server.spawn(auxiliary::serve_while_opening(
+            client_listeners.clone(),
+            opening_ports(&transport, config.redis.trusted_proxies.clone()),
+            opening_grace(&config.data_dir),
+        ));
+        startup_server.spawn(auxiliary::serve(
+            health_listeners.clone(),
+            http_port(routes::startup_router(), &transport),
+        ));
         let issuer_keys =
             IssuerKeys::new(config.issuers, transport.certificates().cloned(), &config.data_dir);
         let options = NodeOptions {
@@ -155,7 +162,6 @@ impl Node {
         let upstream = Upstream::start(service.clone(), config.redis_upstream, key_bytes_max);
         startup_server.shutdown().await;
         let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
-        let client_listeners = redis_sockets.add_to(client_listeners)?;
         let log = RequestLog::new(config.slow_request);
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;
@@ -308,6 +314,17 @@ impl Node {
         tracing::info!(node_id = service.node_id(), "stopped");
         Ok(())
     }
+}
+
+fn opening_ports(transport: &Arc<Transport>, trusted_proxies: Vec<IpNet>) -> Port<ClientPorts<Loading>> {
+    let protocol = ClientPorts { http: Http::new(routes::startup_router()), redis: Some(Loading) };
+    Port { protocol, transport: transport.clone(), trusted_proxies }
+}
+
+/// How long clients may wait for the data directory. Those of a node that restarts have leases to renew elsewhere.
+fn opening_grace(data_dir: &Path) -> Duration {
+    let is_restart = data_dir.read_dir().is_ok_and(|mut files| files.next().is_some());
+    Duration::from_millis(if is_restart { 100 } else { 1_000 })
 }
 
 fn http_port(router: Router, transport: &Arc<Transport>) -> Port<Http> {

@@ -9,6 +9,7 @@ mod dispatch;
 mod figures;
 mod handshake;
 mod info;
+mod loading;
 mod multi;
 mod port;
 mod sentinel;
@@ -24,6 +25,7 @@ use holdfast_service::redis::RedisService;
 use tokio::sync::watch;
 
 use self::conversation::Conversation;
+pub(crate) use self::loading::Loading;
 pub(crate) use self::port::{RELEASE_TIMEOUT, RedisPort};
 use self::state::ConnectionState;
 use crate::listener::{ClientStream, Connection, Ended, Protocol};

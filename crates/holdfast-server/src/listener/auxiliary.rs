@@ -11,21 +11,34 @@ use super::connection::Connection;
 use super::port::{Port, Protocol};
 use super::sockets::ClientListeners;
 
-/// A data directory usually opens within this time. Clients wait in the listen backlog meanwhile and are then served.
-const GRACE: Duration = Duration::from_millis(1_000);
+/// A data directory usually opens within this time.
+const SLOW_OPENING: Duration = Duration::from_millis(1_000);
 /// The pause after `accept` has failed.
 const BACKOFF: Duration = Duration::from_millis(100);
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 const CONNECTIONS_MAX: usize = 256;
 
 /// Answers clients while the node opens its data directory. A full disk or a long log can make that slow.
+///
+/// For `grace`, they wait in the listen backlog, and are served if the node opens meanwhile.
 pub(crate) async fn serve_while_opening(
     listeners: Arc<ClientListeners>,
     port: Port<impl Protocol>,
+    grace: Duration,
 ) -> Infallible {
-    tokio::time::sleep(GRACE).await;
-    tracing::warn!("the data directory is not open yet: clients are told that this node cannot serve");
-    serve(listeners, port).await
+    let refuse = async {
+        tokio::time::sleep(grace).await;
+        serve(listeners, port).await
+    };
+    let warn = async {
+        tokio::time::sleep(SLOW_OPENING).await;
+        tracing::warn!("the data directory is not open yet: clients are told that this node cannot serve");
+        std::future::pending().await
+    };
+    tokio::select! {
+        never = refuse => never,
+        never = warn => never,
+    }
 }
 
 /// Serves a port, such as that of `health_listen`.

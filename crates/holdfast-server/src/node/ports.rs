@@ -11,15 +11,14 @@ use crate::error::ServeError;
 use crate::http::Http;
 use crate::listener::sockets::{ClientListeners, listen_error};
 use crate::listener::{ClientStream, Connection, Ended, PortKind, Protocol};
-use crate::redis::RedisPort;
 
 /// Hands each connection to the protocol of its port.
-pub(super) struct ClientPorts {
+pub(super) struct ClientPorts<R> {
     pub(super) http: Http,
-    pub(super) redis: Option<RedisPort>,
+    pub(super) redis: Option<R>,
 }
 
-impl Protocol for ClientPorts {
+impl<R: Protocol> Protocol for ClientPorts<R> {
     async fn serve<S: ClientStream>(
         &self,
         stream: S,

@@ -1,6 +1,7 @@
 //! Checks requests against the access policy: before an operation, inside it, and again while it waits.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_access::{Decision, Need, Principal, Right};
 use holdfast_api::latest::ErrorCode;
@@ -15,6 +16,9 @@ use crate::error::{ServiceError, ServiceResult};
 use crate::operation::{Effect, Operation, Requires, Scope};
 use crate::overview::Selection;
 use crate::service::Service;
+
+/// How long a call waits at a node that has restarted and is not up to date.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Service {
     /// Checks the operation's right, and counts the request against the caller's rate limit, once.
@@ -34,7 +38,7 @@ impl Service {
             context.0.lock.get_or_init(|| lock.clone());
         }
         if !self.replica.has_recovered() && self.needs_latest_policy(context, operation, scope) {
-            Box::pin(self.replica.read(Consistency::Linearizable, |_, _| ())).await?;
+            Box::pin(self.catch_up()).await?;
         }
         let Some(revision) = self.rules_for(context, operation.requires()) else { return Ok(()) };
         if context.unjudged_token().is_some() {
@@ -51,6 +55,17 @@ impl Service {
         } else {
             Ok(())
         }
+    }
+
+    /// After a restart this may take seconds, in which the client could renew its lease at another node.
+    async fn catch_up(&self) -> ServiceResult<()> {
+        let caught_up = self.replica.read(Consistency::Linearizable, |_, _| ());
+        if self.replica.cluster_at_start().is_none() {
+            return Ok(caught_up.await?);
+        }
+        let detail = "This node has restarted, and has not caught up with a leader yet. Nothing was done. Ask another node.";
+        let in_time = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
+        Ok(in_time.map_err(|_| ServiceError::new(ErrorCode::NoLeader, detail))??)
     }
 
     /// None if the call is not checked. The health port serves probes and metrics to all.
