@@ -218,10 +218,13 @@ impl Node {
         .await;
     }
 
-    /// Waits until it answers at all.
+    /// Waits until it has opened its data directory, and answers.
     pub async fn alive(&self, within: Duration) {
         let what = format!("node {} answers", self.id);
-        eventually(within, &what, async || self.client.get("/livez").await.ok()).await;
+        let is_open = async || {
+            self.client.get("/readyz").await.ok().filter(|answer| answer.body["request_id"] != "opening")
+        };
+        eventually(within, &what, is_open).await;
     }
 
     /// Whether it says that it serves.

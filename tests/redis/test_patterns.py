@@ -172,7 +172,16 @@ def test_the_old_password_may_stay_in_the_url_of_an_open_cluster(nodes, name, pr
 
 
 @pytest.mark.holdfast_only
-@pytest.mark.parametrize(("library", "suffix"), [("redisson/lock", ""), ("spring/pub-sub", ":job")])
+@pytest.mark.parametrize(
+    ("library", "name", "suffix"),
+    [
+        ("redisson/lock", "forced", ""),
+        ("redisson/lock", "{forced-braces}", ""),
+        ("redisson/write", "forced:{tenant}:write", ""),
+        ("redisson/fair", "{tenant}:forced-fair", ""),
+        ("spring/pub-sub", "forced-registry", ":job"),
+    ],
+)
 def test_a_subscribed_waiter_is_counted_and_woken_by_a_forced_release(cluster, client, name, threads, library, suffix):
     key = name + suffix
 

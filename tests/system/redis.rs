@@ -7,6 +7,7 @@ mod contention;
 mod deadlines;
 mod failures;
 mod fences;
+mod isolation;
 mod limits;
 mod oracle;
 mod pubsub;

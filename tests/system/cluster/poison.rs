@@ -14,11 +14,11 @@ use tokio::runtime::Runtime;
 
 const LONG_MS: u64 = 600_000;
 
-/// Runs node 3 inside the test, which can propose what the HTTP API never would.
-async fn replica_3(cluster: &Cluster) -> NodeReplica {
-    let node = cluster.node(3);
+/// Runs a node inside the test, which can propose what the HTTP API never would.
+async fn replica_of(cluster: &Cluster, id: u64) -> NodeReplica {
+    let node = cluster.node(id);
     let options = NodeOptions {
-        node_id: 3,
+        node_id: id,
         data_dir: node.data_dir().to_owned(),
         peer_listener: std::net::TcpListener::bind(node.addresses().peer).unwrap(),
         peer_addr: node.addresses().peer.to_string(),
@@ -42,35 +42,40 @@ async fn replica_3(cluster: &Cluster) -> NodeReplica {
     start::open(options).await.unwrap()
 }
 
-/// The rules rely on keys being different at different locks. This renews a hold whose key also waits for `kept`.
-async fn propose_poison(replica: NodeReplica) {
-    let (key, lock, ttl) =
-        (AttemptKey([1; 16]), LockName::new("poison").unwrap(), Ttl::from_ms(LONG_MS).unwrap());
-    let (owner, share) = (Owner::default(), Share::Exclusive);
+async fn hold(replica: &NodeReplica, lock: &LockName, key: AttemptKey) {
     let hold = requests::Attempt {
         lock: lock.clone(),
         key,
-        owner: owner.clone(),
-        ttl,
+        owner: Owner::default(),
+        ttl: Ttl::from_ms(LONG_MS).unwrap(),
         wait: Wait::NONE,
         metadata: Default::default(),
         session: None,
-        share,
+        share: Share::Exclusive,
         options: Default::default(),
         caller: None,
     };
-    eventually(PATIENCE, "node 3 serves", async || replica.acquire(hold.clone()).await.ok())
+    eventually(PATIENCE, "the replica serves", async || replica.acquire(hold.clone()).await.ok())
         .await
         .1
         .delivered();
-    let items =
-        LockList::new(vec![Item { place: Place { lock: LockName::new("kept").unwrap(), key }, share }])
-            .unwrap();
+}
+
+/// The rules rely on keys being different at different locks. This renews a hold whose key also waits for `kept`.
+async fn propose_poison(replica: NodeReplica) {
+    let key = AttemptKey([1; 16]);
+    let lock = LockName::new("poison").unwrap();
+    hold(&replica, &lock, key).await;
+    let items = LockList::new(vec![Item {
+        place: Place { lock: LockName::new("kept").unwrap(), key },
+        share: Share::Exclusive,
+    }])
+    .unwrap();
     let wait = ManyAttempt {
         key: AttemptKey([2; 16]),
         items,
-        owner,
-        ttl,
+        owner: Owner::default(),
+        ttl: Ttl::from_ms(LONG_MS).unwrap(),
         wait: Wait::from_ms(LONG_MS).unwrap(),
         caller: None,
     };
@@ -99,13 +104,24 @@ fn start_with(cluster: &Cluster, args: &[&str]) -> [Node; 2] {
     })
 }
 
+#[tokio::test]
+async fn a_table_that_a_panic_has_left_half_changed_cannot_be_read() {
+    let cluster = Setup::nodes(1).make();
+    let replica = replica_of(&cluster, 1).await;
+    hold(&replica, &LockName::new("kept").unwrap(), AttemptKey([3; 16])).await;
+    let proposing = tokio::spawn(propose_poison(replica.clone()));
+    assert!(replica.failed().await.contains("--skip-entries"));
+    assert!(std::panic::catch_unwind(AssertUnwindSafe(|| replica.state())).is_err());
+    proposing.abort();
+}
+
 #[test]
 fn a_poison_entry_is_skipped_and_no_hold_is_lost() {
     let (cluster, kept) = (Setup::nodes(3).make(), Attempt::at("kept").ttl_ms(LONG_MS));
     // Node 3 ends with this runtime.
     let fence = Runtime::new().unwrap().block_on(async {
         cluster.nodes()[..2].iter().for_each(Node::start);
-        let replica = replica_3(&cluster).await;
+        let replica = replica_of(&cluster, 3).await;
         cluster.ready().await;
         let fence = cluster.retrying_client(0).acquire(&kept).await.ok().fence();
         tokio::select! {

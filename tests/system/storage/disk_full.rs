@@ -156,7 +156,8 @@ async fn take_locks(
 }
 
 async fn lone_node_with_a_hold(disk: &SmallDisk) -> (Cluster, Attempt, u64) {
-    let cluster = Setup { data_dirs: vec![disk.0.join("data")], ..Setup::nodes(1) }.start().await;
+    let cluster =
+        Setup { data_dirs: vec![disk.0.join("data")], ..Setup::nodes(1) }.with_redis().start().await;
     let hold = Attempt::at("db").ttl_ms(LONG_MS);
     let fence = cluster.client(1).acquire(&hold).await.unwrap().ok().fence();
     (cluster, hold, fence)
@@ -212,6 +213,11 @@ async fn a_node_that_starts_on_a_full_disk_serves_once_there_is_room() {
     // Clients need not wait for that: the node lives, and says that it cannot serve.
     assert_eq!(client.get("/livez").await.unwrap().status, 200);
     assert_eq!(client.renew(&hold).await.unwrap().code(), "no_leader");
+    let mut redis = node.redis().await;
+    for reply in redis.pipeline(&["PING", "PEXPIRE lock 1000"]).await.parts() {
+        reply.has("-LOADING This node is still opening");
+    }
+    assert_eq!(redis.reply().await, "(closed)");
     fs::remove_file(ballast).unwrap();
     node.ready(PATIENCE).await;
     assert_eq!(client.renew(&hold).await.unwrap().ok().fence(), fence);

@@ -3,6 +3,7 @@ import static java.util.concurrent.TimeUnit.SECONDS;
 import java.time.Duration;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicReference;
+import java.util.stream.IntStream;
 import org.redisson.Redisson;
 import org.redisson.api.RFencedLock;
 import org.redisson.api.RLock;
@@ -22,6 +23,7 @@ final class RedissonLocks {
       case "redisson/lock" -> lock(redisson.getLock(name));
       case "redisson/fair" -> lock(redisson.getFairLock(name));
       case "redisson/read" -> lock(redisson.getReadWriteLock(name).readLock());
+      case "redisson/many-read" -> manyReadLocks(redisson, name);
       case "redisson/write" -> lock(redisson.getReadWriteLock(name).writeLock());
       case "redisson/fenced" -> fenced(redisson.getFencedLock(name));
       case "redisson/semaphore" -> semaphore(redisson.getSemaphore(name), 1);
@@ -55,6 +57,12 @@ final class RedissonLocks {
         "take", lock::tryLock,
         "wait", () -> lock.tryLock(Client.PATIENCE_S, SECONDS),
         "release", Step.of(lock::unlock));
+  }
+
+  /** The watchdog renews a hundred locks with one script. */
+  private static Map<String, Step> manyReadLocks(RedissonClient redisson, String name) {
+    var locks = IntStream.range(0, 100).mapToObj(at -> redisson.getReadWriteLock(name + ":" + at).readLock()).toList();
+    return Map.of("take", () -> locks.stream().allMatch(RLock::tryLock));
   }
 
   private static Map<String, Step> fenced(RFencedLock lock) {
