@@ -1,4 +1,6 @@
-//! Holders with a TTL of 3 s at both ports of every node. They have a thread of their own, so the load cannot delay them.
+//! Holders of every kind, with a TTL of 3 s, at both ports of every node.
+//!
+//! They have a thread of their own, so the load cannot delay them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,17 +9,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_tests::{Attempt, Client, RedisConnection, new_token};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
+use crate::holder::{Holder, Kind, TTL_MS};
 use crate::input::Ports;
 
 const HOLDERS: u32 = 120;
-const TTL_MS: u64 = 3_000;
 const RENEW_EVERY: Duration = Duration::from_millis(TTL_MS / 3);
-const RENEW: &str =
-    "return redis.call('get', KEYS[1]) == 't' and redis.call('pexpire', KEYS[1], ARGV[1]) or 0";
 
 pub(crate) struct Holders {
     is_stopped: Arc<AtomicBool>,
@@ -30,11 +29,6 @@ pub(crate) struct Renewals {
     pub(crate) latencies: Vec<Duration>,
     /// The holders with a failed renewal.
     pub(crate) failed: usize,
-}
-
-enum Holder {
-    Http(Box<Client>, Attempt),
-    Redis(RedisConnection, String),
 }
 
 impl Holders {
@@ -63,10 +57,13 @@ async fn hold_all(
 ) -> Renewals {
     let places = (0..HOLDERS).zip(nodes.iter().cycle());
     let holders =
-        join_all(places.map(|(number, (url, redis))| Holder::acquire(url, *redis, number % 2 == 0))).await;
+        join_all(places.map(|(number, (url, redis))| {
+            Holder::acquire(url, *redis, kind_of(number as usize / nodes.len()))
+        }))
+        .await;
     all_hold.send(()).expect("the benchmark waits");
     let renewing =
-        (0..).zip(holders).map(|(number, holder)| holder.keep(RENEW_EVERY * number / HOLDERS, is_stopped));
+        (0..).zip(holders).map(|(number, holder)| keep(holder, RENEW_EVERY * number / HOLDERS, is_stopped));
     let mut all = Renewals::default();
     for renewals in join_all(renewing).await {
         all.latencies.extend(renewals.latencies);
@@ -76,37 +73,21 @@ async fn hold_all(
     all
 }
 
-impl Holder {
-    async fn acquire(url: &str, redis: SocketAddr, uses_http: bool) -> Self {
-        let name = format!("holder/{}", new_token());
-        if uses_http {
-            let (client, attempt) = (Client::new(url), Attempt::at(name).ttl_ms(TTL_MS));
-            client.acquire(&attempt).await.expect("the node answers").ok();
-            return Self::Http(Box::new(client), attempt);
-        }
-        let mut redis = RedisConnection::open(redis).await;
-        assert_eq!(redis.ask(&format!("SET {name} t NX PX {TTL_MS}")).await, "OK");
-        Self::Redis(redis, name)
-    }
+/// Each node has one holder of each large kind.
+fn kind_of(number_at_node: usize) -> Kind {
+    const LARGE: [Kind; 3] = [Kind::ManyLocks, Kind::Transaction, Kind::LargeScript];
+    const SMALL: [Kind; 4] = [Kind::Lock, Kind::Script, Kind::Session, Kind::Script];
+    *LARGE.get(number_at_node).unwrap_or(&SMALL[number_at_node % SMALL.len()])
+}
 
-    async fn keep(mut self, first: Duration, is_stopped: &AtomicBool) -> Renewals {
-        let mut renewals = Renewals::default();
-        let mut due = Instant::now() + first;
-        while renewals.failed == 0 && !is_stopped.load(Ordering::Relaxed) {
-            sleep_until(due).await;
-            renewals.failed += usize::from(!self.renew().await);
-            renewals.latencies.push(due.elapsed());
-            due += RENEW_EVERY;
-        }
-        renewals
+async fn keep(mut holder: Holder, first: Duration, is_stopped: &AtomicBool) -> Renewals {
+    let mut renewals = Renewals::default();
+    let mut due = Instant::now() + first;
+    while renewals.failed == 0 && !is_stopped.load(Ordering::Relaxed) {
+        sleep_until(due).await;
+        renewals.failed += usize::from(!holder.renew().await);
+        renewals.latencies.push(due.elapsed());
+        due += RENEW_EVERY;
     }
-
-    async fn renew(&mut self) -> bool {
-        match self {
-            Self::Http(client, attempt) => client.renew(attempt).await.is_ok_and(|answer| answer.is_ok()),
-            Self::Redis(redis, name) => {
-                redis.call(&["EVAL", RENEW, "1", name, &TTL_MS.to_string()]).await == "1"
-            }
-        }
-    }
+    renewals
 }

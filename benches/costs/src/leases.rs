@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_tests::{Node, RedisConnection, Setup};
+use holdfast_tests::{Node, PATIENCE, RedisConnection, Setup, eventually, new_token};
+use serde_json::json;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::holders::Holders;
@@ -26,7 +28,7 @@ pub(crate) async fn run(worst: Vec<Input>) {
     let cluster = Setup::nodes(3).with_redis().start().await;
     let ports = |node: &Node| Ports { http: node.client(), redis: node.redis_addr() };
     let leader = cluster.node(cluster.leader().await);
-    let bench = Bench {
+    let mut bench = Bench {
         nodes: cluster.nodes().iter().map(ports).collect(),
         leader: ports(leader),
         leader_pid: leader.pid(),
@@ -46,10 +48,32 @@ pub(crate) async fn run(worst: Vec<Input>) {
     bench.measure("900 connections that write 480 KB", bench.repeat(&large, 900)).await;
     let holders = Request::Get("/v1/locks/shared".into());
     bench.measure("900 connections that read a lock with 2,048 holders", bench.repeat(&holders, 900)).await;
+    let waits = bench.begin_waits().await;
+    let die = async {
+        drop(waits);
+        sleep(DURATION).await;
+    };
+    bench.measure("a program that dies with 3,000 waits, each for 64 locks", die).await;
     bench.prepare_expiry_of_leases().await;
     bench.measure("100,000 leases that end at once", sleep(DURATION)).await;
     bench.prepare_expiry_of_keys().await;
     bench.measure("190,000 keys that expire at once", sleep(DURATION)).await;
+
+    let mut redis = leader.redis().await;
+    redis.ask("SELECT 1").await;
+    scene::run_all(&mut redis, (0..50_000).map(|at| format!("SET cache:{at} v"))).await;
+    let keys = Request::Redis(vec!["SELECT 1".into(), "KEYS job:*".into()]);
+    bench.measure("100 connections that send `KEYS` over 50,000 keys", bench.repeat(&keys, 100)).await;
+
+    let frozen = cluster.node(cluster.others(leader.id())[0]);
+    frozen.pause();
+    bench.nodes.retain(|node| node.redis != frozen.redis_addr());
+    for command in ["PUBSUB CHANNELS", "PUBSUB NUMSUB a", "PUBLISH a m", "SCRIPT LOAD return"] {
+        let request = Request::Redis(vec![command.into()]);
+        bench
+            .measure(&format!("`{command}` with a frozen follower"), bench.repeat(&request, CONNECTIONS))
+            .await;
+    }
 }
 
 fn known_inputs() -> [Input; 3] {
@@ -116,6 +140,30 @@ impl Bench {
             connections.push(redis);
         }
         sleep(DURATION).await;
+    }
+
+    /// Dropping the tasks closes their connections.
+    async fn begin_waits(&self) -> JoinSet<()> {
+        const WAITS: usize = 3_000;
+        const WAIT_MS: u64 = 600_000;
+        let names = || (0..64).map(|at| format!("awaited:{at}"));
+        scene::acquire_all(&self.leader, names(), WAIT_MS).await;
+        let locks: Vec<_> = names().map(|name| json!({"name": name})).collect();
+        let mut waits = JoinSet::new();
+        for _ in 0..WAITS {
+            let body = json!({"token": new_token(), "ttl_ms": WAIT_MS, "wait_ms": WAIT_MS, "locks": locks});
+            let http = self.leader.http.clone();
+            waits.spawn(async move {
+                let wait = Duration::from_millis(WAIT_MS);
+                while http.post("/v1/acquire", &body, wait).await.expect("the node answers").is_unanswered() {
+                }
+            });
+        }
+        let all_wait = async || {
+            (self.leader.http.lock("awaited:0").await.ok()?.body["queue_length"] == WAITS).then_some(())
+        };
+        eventually(PATIENCE, "all wait", all_wait).await;
+        waits
     }
 
     async fn prepare_expiry_of_leases(&self) {

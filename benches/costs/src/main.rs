@@ -3,6 +3,7 @@
 #![allow(clippy::print_stdout, reason = "the tables are the program's output")]
 
 mod generator;
+mod holder;
 mod holders;
 mod input;
 mod leases;
