@@ -14,7 +14,7 @@ FAULTS = ("kill", "freeze", "shut_down", "lose_disk", "lose_quorum")
 # A take or a release whose answer is lost blocks the lock for this long.
 TTL_S = 10
 
-# These clients never leave the node, also at Redis. docs/clients/redis.md says what to use in their place.
+# These clients never leave the node, also at Redis. docs/clients/redis-failover.md says what to use instead.
 STAYING = {("freeze", "sentinels"): ["lettuce/plain"]}
 
 

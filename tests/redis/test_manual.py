@@ -1,4 +1,4 @@
-"""docs/clients/redis.md, and redis-cli."""
+"""The manual's pages for Redis clients, and redis-cli."""
 
 import os
 import re
@@ -16,11 +16,12 @@ from replays import DOTNET_RESP3
 from replays.connection import Connection
 from replays.strings import StackExchange
 
-PAGE = (HERE / "../../docs/clients/redis.md").read_text()
+PAGES = ("clients/redis.md", "clients/redis-fences.md", "reference/redis.md")
+MANUAL = "".join((HERE / "../../docs" / page).read_text() for page in PAGES)
 
 
 def block(language):
-    return PAGE.split(f"```{language}\n")[1].split("```")[0]
+    return MANUAL.split(f"```{language}\n")[1].split("```")[0]
 
 
 def shell(lines):
@@ -79,7 +80,7 @@ def test_the_table_of_the_invoice_job_refuses_an_old_fence(keep):
 
 
 def test_the_port_has_the_commands_that_the_page_lists(nodes):
-    table = PAGE.split("| | commands |")[1].split("\n\n")[0]
+    table = MANUAL.split("| | commands |")[1].split("\n\n")[0]
     commands = re.findall(r"`([A-Z_]+)`", table)
     assert len(commands) > 80
     for command in commands:
