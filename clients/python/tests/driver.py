@@ -26,7 +26,7 @@ def failure_of(error):
         case holdfast.WaitTimeout():
             return {"error": "wait_timeout"}
         case holdfast.LockBusy():
-            return {"error": "busy", "holder": error.holder.owner}
+            return {"error": "busy", "holder": error.holder and error.holder.owner}
         case holdfast.Deadlock():
             return {"error": "deadlock", "cycle": error.cycle}
         case holdfast.AlreadyDone():
@@ -54,7 +54,7 @@ class Driver:
         self.calls = queue.Queue()
         self.held = self.session = None
         self.locks = holdfast.Client(clock=self.clock)
-        self.finish = threading.Event()
+        self.finish = queue.Queue()
         threading.Thread(target=self.read, daemon=True).start()
 
     def read(self):
@@ -69,7 +69,11 @@ class Driver:
                 case "cancel":
                     self.cancel()
                 case "finish":
-                    self.finish.set()
+                    self.finish.put(command.get("done", False))
+                case "burst":
+                    threading.Thread(target=asyncio.run, args=[self.burst(command)], daemon=True).start()
+                case "work" if command.get("deaf"):
+                    self.start_deaf_work(self.locks.lock(command["name"], **options_of(command)))
                 case "crowd":
                     threading.Thread(target=asyncio.run, args=[self.crowd(command)], daemon=True).start()
                 case _:
@@ -86,6 +90,25 @@ class Driver:
         waiters = asyncio.gather(*map(wait, range(command["count"])))
         asyncio.get_running_loop().call_soon(emit, "crowded")
         await waiters
+
+    async def burst(self, command):
+        async def hold(number):
+            with suppress(holdfast.HoldfastError):
+                async with self.locks.aio.lock(f"{command['name']}/{number}", ttl=command["ttl_ms"] / 1000):
+                    await asyncio.sleep(command["hold_ms"] / 1000)
+
+        await asyncio.gather(*map(hold, range(command["count"])))
+        emit("burst")
+
+    def start_deaf_work(self, lock):
+        """The async driver uses this too: the body of `async with` always gets the signal, as a cancellation."""
+
+        def work():
+            with suppress(holdfast.LockLost), lock as held:
+                emit("acquired", fence=held.fence)
+                self.finish.get()
+
+        threading.Thread(target=work, daemon=True).start()
 
     def call(self, locks, command):
         """Returns the result, or with the async client a coroutine."""
@@ -142,7 +165,8 @@ class SyncDriver(Driver):
         def work():
             with suppress(holdfast.LockLost), lock as held:
                 self.report(held)
-                self.finish.wait()
+                if self.finish.get():
+                    held.release(done=True)
 
         threading.Thread(target=work, daemon=True).start()
         return "started"
@@ -156,7 +180,13 @@ class SyncDriver(Driver):
             emit("watched", kind=event.kind, seq=event.seq)
 
     def report_loss(self, lost):
-        threading.Thread(target=lambda: lost.wait() and emit("lost"), daemon=True).start()
+        def watch(held):
+            while self.held is held:
+                if lost.wait(1):
+                    emit("lost")
+                    return
+
+        threading.Thread(target=watch, args=[self.held], daemon=True).start()
 
 
 class AsyncDriver(Driver):
@@ -179,7 +209,8 @@ class AsyncDriver(Driver):
                     self.report(held)
                     with suppress(asyncio.CancelledError):
                         await asyncio.Future()
-                    await asyncio.to_thread(self.finish.wait)
+                    if await asyncio.to_thread(self.finish.get):
+                        await held.release(done=True)
 
         self.work = asyncio.create_task(work())
         return "started"

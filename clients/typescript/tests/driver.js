@@ -1,6 +1,7 @@
 // The driver of the conformance kit. Its README describes the commands and events.
 
 import { createInterface } from "node:readline";
+import { setTimeout } from "node:timers/promises";
 import * as holdfast from "holdfast-client";
 
 let offset = 0;
@@ -36,14 +37,21 @@ const commands = {
     }
     emit("crowded");
   },
-  work: ({ name, ttl_ms, once_ms }) =>
-    locks.withLock(name, { ttlMs: ttl_ms, everyMs: once_ms }, (granted) => {
-      store(granted);
-      return new Promise((resolve) => {
+  async burst({ name, count, ttl_ms, hold_ms }) {
+    const hold = (_, number) => locks.withLock(`${name}/${number}`, { ttlMs: ttl_ms }, () => setTimeout(hold_ms));
+    await Promise.allSettled(Array.from({ length: count }, hold));
+    emit("burst");
+  },
+  work: ({ name, ttl_ms, wait_ms, once_ms, deaf }) =>
+    locks.withLock(name, { ttlMs: ttl_ms, waitMs: wait_ms, everyMs: once_ms }, async (granted) => {
+      if (deaf) emit("acquired", { fence: granted.fence });
+      else store(granted);
+      const done = await new Promise((resolve) => {
         finish = resolve;
       });
+      if (done) await granted.release({ done });
     }),
-  finish: () => finish(),
+  finish: ({ done }) => finish(done),
   close: ({ timeout_ms }) => locks.close({ timeoutMs: timeout_ms }).then(() => emit("closed")),
   cancel: () => cancel.abort(),
   async open_session({ ttl_ms }) {

@@ -20,6 +20,7 @@ type command struct {
 	Command, Name, Prefix, To     string
 	Names                         []string
 	Shared, Session, Done, Strict bool
+	Deaf                          bool
 	Permits, Limit, Count, Locks  int
 	Value                         any
 	Ms                            int64
@@ -28,6 +29,7 @@ type command struct {
 	MaxHold                       int64 `json:"max_hold_ms"`
 	Timeout                       int64 `json:"timeout_ms"`
 	Once                          int64 `json:"once_ms"`
+	Hold                          int64 `json:"hold_ms"`
 }
 
 type event map[string]any
@@ -37,7 +39,7 @@ type driver struct {
 	held    atomic.Pointer[holdfast.Held]
 	lead    atomic.Pointer[holdfast.Leadership]
 	session atomic.Pointer[holdfast.Session]
-	finish  chan struct{}
+	finish  chan command
 	output  sync.Mutex
 }
 
@@ -51,7 +53,7 @@ func main() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	d, input := &driver{locks: locks, finish: make(chan struct{})}, json.NewDecoder(os.Stdin)
+	d, input := &driver{locks: locks, finish: make(chan command, 1)}, json.NewDecoder(os.Stdin)
 	var pending []context.CancelFunc
 	for {
 		var c command
@@ -65,7 +67,7 @@ func main() {
 		case "status":
 			d.emit(status(d.held.Load()))
 		case "finish":
-			close(d.finish)
+			d.finish <- c
 		case "cancel":
 			pending[len(pending)-1]()
 		default:
@@ -125,6 +127,11 @@ func (d *driver) call(ctx context.Context, c command) (event, error) {
 			}()
 		}
 		return event{"event": "crowded"}, nil
+	case c.Command == "burst":
+		d.burst(ctx, c)
+		return event{"event": "burst"}, nil
+	case c.Command == "work" && c.Deaf:
+		return event{"event": "released"}, d.locks.Do(ctx, c.Name, d.deafWork, d.options(c)...)
 	case c.Command == "work":
 		return event{"event": "released"}, d.locks.Do(ctx, c.Name, d.work, d.options(c)...)
 	case c.Command == "close":
@@ -138,10 +145,30 @@ func (d *driver) call(ctx context.Context, c command) (event, error) {
 	return nil, errors.New("unknown command " + c.Command)
 }
 
+func (d *driver) burst(ctx context.Context, c command) {
+	hold := func(context.Context, *holdfast.Held) error {
+		time.Sleep(ms(c.Hold))
+		return nil
+	}
+	ended := make(chan error)
+	for i := range c.Count {
+		go func() { ended <- d.locks.Do(ctx, fmt.Sprint(c.Name, "/", i), hold, d.options(c)...) }()
+	}
+	for range c.Count {
+		<-ended
+	}
+}
+
 func (d *driver) work(ctx context.Context, held *holdfast.Held) error {
-	d.emit(event{"event": "acquired", "fence": held.Fence()})
 	defer context.AfterFunc(ctx, func() { d.emit(event{"event": "lost"}) })()
-	<-d.finish
+	return d.deafWork(ctx, held)
+}
+
+func (d *driver) deafWork(ctx context.Context, held *holdfast.Held) error {
+	d.emit(event{"event": "acquired", "fence": held.Fence()})
+	if finish := <-d.finish; finish.Done {
+		return held.Complete(ctx)
+	}
 	return nil
 }
 

@@ -84,6 +84,7 @@ impl Driver {
                 let result = election.campaign_until(command["value"].clone(), self.cancel.notified()).await;
                 self.store(result.map(Held::Lead)).await
             }
+            "burst" => self.burst(command).await,
             "crowd" => self.crowd(command),
             "cancel" => {
                 self.cancel.notify_one();
@@ -100,6 +101,18 @@ impl Driver {
             "watch" => self.watch(text("prefix")).await,
             other => panic!("unknown command {other}"),
         }
+    }
+
+    async fn burst(&self, command: &Value) -> Value {
+        let hold = |number| async move {
+            let request = self.client.lock(format!("{}/{number}", command["name"].as_str().unwrap()));
+            let mut guard = request.ttl(span(&command["ttl_ms"])?).acquire().await.ok()?;
+            let clock = self.client.clock();
+            clock.sleep_until(clock.now().after(span(&command["hold_ms"])?)).await;
+            guard.release().await.ok()
+        };
+        futures_util::future::join_all((0..command["count"].as_u64().unwrap()).map(hold)).await;
+        json!({"event": "burst"})
     }
 
     fn crowd(&self, command: &Value) -> Value {

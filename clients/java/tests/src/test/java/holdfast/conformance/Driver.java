@@ -20,10 +20,12 @@ import holdfast.client.internal.http.Json;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
-import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicLong;
 
 /** The conformance kit's driver. */
@@ -32,7 +34,7 @@ public final class Driver {
     private final Holdfast client = Holdfast.builder()
             .nanoClock(() -> System.nanoTime() + offsetNanos.get())
             .build();
-    private final CountDownLatch finish = new CountDownLatch(1);
+    private final BlockingQueue<Json> finish = new LinkedBlockingQueue<>();
     private volatile Hold hold;
     private volatile Session session;
     private Thread pending;
@@ -57,7 +59,7 @@ public final class Driver {
             }
             case "status" -> emit("status", status());
             case "cancel" -> pending.interrupt();
-            case "finish" -> finish.countDown();
+            case "finish" -> finish.add(command);
             default -> pending = start("failed", () -> call(command));
         }
     }
@@ -74,8 +76,7 @@ public final class Driver {
                 acquired(client.campaign(name, command.get("value"), LockOptions.ttl(command.duration("ttl_ms"))));
             case "work" ->
                 client.withLock(name, options(command), held -> {
-                    acquired(held);
-                    finish.await();
+                    work(command, held);
                     return null;
                 });
             case "release" -> {
@@ -97,10 +98,38 @@ public final class Driver {
                 client.close(command.duration("timeout_ms"));
                 emit("closed", Map.of());
             }
+            case "burst" -> burst(command);
             case "crowd" -> crowd(command);
             case "watch" -> watch(client.watch(command.text("prefix")));
             default -> throw new IllegalArgumentException("Unknown command: " + command);
         }
+    }
+
+    private void work(Json command, Hold held) throws InterruptedException {
+        if (command.isTrue("deaf")) {
+            emit("acquired", Map.of("fence", held.fence()));
+        } else {
+            acquired(held);
+        }
+        if (finish.take().isTrue("done")) {
+            held.complete();
+        }
+    }
+
+    private void burst(Json command) throws InterruptedException {
+        var workers = new ArrayList<Thread>();
+        for (long i = 0; i < command.number("count"); i++) {
+            String name = command.text("name") + "/" + i;
+            workers.add(start("burst_failed", () -> {
+                Hold held = client.lock(name, options(command));
+                Thread.sleep(command.number("hold_ms"));
+                held.close();
+            }));
+        }
+        for (Thread worker : workers) {
+            worker.join();
+        }
+        emit("burst", Map.of());
     }
 
     private void crowd(Json command) {
