@@ -88,6 +88,7 @@ func call[T any](ctx context.Context, r *retries, req request, usable func(*T) b
 		return outcome[T]{err: err}
 	}
 	defer release()
+	r.purpose = req.purpose
 	open, hangUp := context.WithCancel(ctx)
 	defer hangUp()
 	for {

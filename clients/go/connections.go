@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 )
 
 // connections sends requests with the current credentials. It uses HTTP/1.1, so that each request has a connection to
@@ -26,8 +24,8 @@ type connections struct {
 
 // A pool has the connections that were made with one state of the certificate folder.
 type pool struct {
-	holders *http.Transport // For renewals and releases, so that no wait takes their connections.
-	others  *http.Transport
+	holders *lane // For renewals and releases, so that no wait takes their connections.
+	others  *lane
 	certs   *certificates
 }
 
@@ -75,24 +73,19 @@ func newPool(folder string) (*pool, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &pool{certs: certs, holders: newTransport(certs), others: newTransport(certs)}, nil
+	return &pool{certs: certs, holders: newLane(certs), others: newLane(certs)}, nil
 }
 
-func newTransport(certs *certificates) *http.Transport {
-	return &http.Transport{
-		DialContext:         (&net.Dialer{Timeout: tryTimeoutMax}).DialContext,
-		TLSClientConfig:     certs.config(),
-		TLSHandshakeTimeout: tryTimeoutMax,
-		MaxIdleConns:        descriptorLimit() / 8,
-		MaxIdleConnsPerHost: 64,
-		IdleConnTimeout:     30 * time.Second,
-		DisableCompression:  true,
+func (p *pool) lane(purpose purpose) *lane {
+	if purpose == forOther {
+		return p.others
 	}
+	return p.holders
 }
 
 func (p *pool) closeIdle() {
-	p.holders.CloseIdleConnections()
-	p.others.CloseIdleConnections()
+	p.holders.transport.CloseIdleConnections()
+	p.others.transport.CloseIdleConnections()
 }
 
 func (c *connections) send(request *http.Request) (*http.Response, error) {
@@ -104,11 +97,8 @@ func (c *connections) send(request *http.Request) (*http.Response, error) {
 
 func (c *connections) RoundTrip(request *http.Request) (*http.Response, error) {
 	pool, reloadErr := c.pool.get()
-	transport := pool.holders
-	if p, _ := request.Context().Value(purposeKey{}).(purpose); p == forOther {
-		transport = pool.others
-	}
-	response, err := transport.RoundTrip(request)
+	p, _ := request.Context().Value(purposeKey{}).(purpose)
+	response, err := pool.lane(p).transport.RoundTrip(request)
 	if err == nil {
 		return response, nil
 	}

@@ -22,6 +22,7 @@ const (
 
 type node struct {
 	url         string
+	host        string
 	user        *url.Userinfo
 	probing     chan struct{} // A mutex that a context can interrupt. It guards the fields below.
 	probeExpiry time.Duration
@@ -31,6 +32,8 @@ type node struct {
 // retries has the timeouts, pauses and failures of one call.
 type retries struct {
 	client          *Client
+	purpose         purpose
+	tryBegan        time.Duration // At the earliest.
 	until           time.Duration
 	timeout         time.Duration
 	pause, pauseMax time.Duration
@@ -43,7 +46,7 @@ type retries struct {
 func (c *Client) retries() *retries {
 	return &retries{
 		client: c, until: c.now() + c.timeout, timeout: firstTryTimeout, pause: firstPause, pauseMax: pauseMax,
-		failures: make([]error, len(c.nodes)),
+		failures: make([]error, len(c.nodes)), tryBegan: c.now(),
 	}
 }
 
@@ -67,6 +70,7 @@ func (r *retries) after(ctx context.Context, index int64, f *failure) error {
 	}
 	if f.retryAfter == 0 {
 		c.current.CompareAndSwap(index, (index+1)%int64(len(c.nodes)))
+		r.resetLane(index)
 	}
 	unreachable, hopeless := &UnreachableError{MayHaveHappened: r.mayHaveHappened}, true
 	for _, err := range r.failures {
@@ -85,6 +89,14 @@ func (r *retries) after(ctx context.Context, index int64, f *failure) error {
 		return err
 	}
 	return unreachable
+}
+
+func (r *retries) resetLane(index int64) {
+	c := r.client
+	now := c.now()
+	pool, _ := c.connections.pool.get()
+	pool.lane(r.purpose).reset(c.nodes[index].host, r.tryBegan, now)
+	r.tryBegan = now
 }
 
 // sleep pauses longer each time and with jitter, so that clients that failed together do not return together.

@@ -110,7 +110,7 @@ func (s *settings) nodes() ([]*node, error) {
 		}
 		user := u.User
 		u.User = nil
-		nodes = append(nodes, &node{url: strings.TrimRight(u.String(), "/"), user: user, probing: make(chan struct{}, 1)})
+		nodes = append(nodes, &node{url: strings.TrimRight(u.String(), "/"), host: u.Hostname(), user: user, probing: make(chan struct{}, 1)})
 	}
 	if len(nodes) == 0 {
 		return nil, invalid("the endpoints must name at least one node, such as http://127.0.0.1:7101")

@@ -216,7 +216,7 @@ impl Client {
         request: Request,
         policy: RetryPolicy,
     ) -> Result<Answer<T>, CallError> {
-        let result = self.retry(policy, |at| self.exchange(at, &request)).await;
+        let result = self.retry(policy, request.purpose(), |at| self.exchange(at, &request)).await;
         if request.is_read { result.map_err(CallError::without_effect) } else { result }
     }
 
@@ -232,16 +232,23 @@ impl Client {
     /// Retries a read until the head of its response arrives. Also returns the index of the endpoint.
     pub(crate) async fn open_stream(&self, request: &Request) -> Result<(usize, Response), CallError> {
         let policy = RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, ..self.policy() };
-        let opened = self.retry(policy, |at| async move { Ok((at, self.send(at, request).await?)) }).await;
+        let opened = self
+            .retry(policy, request.purpose(), |at| async move { Ok((at, self.send(at, request).await?)) })
+            .await;
         opened.map_err(CallError::without_effect)
     }
 
-    async fn retry<T, F>(&self, policy: RetryPolicy, try_at: impl Fn(usize) -> F) -> Result<T, CallError>
+    async fn retry<T, F>(
+        &self,
+        policy: RetryPolicy,
+        purpose: Purpose,
+        try_at: impl Fn(usize) -> F,
+    ) -> Result<T, CallError>
     where
         F: Future<Output = Result<T, Failure>>,
     {
         let (endpoints, time_left) = (&self.shared.endpoints, || policy.until.since(self.now()));
-        let mut retries = Retries::new(endpoints, policy.pause_max);
+        let mut retries = Retries::new(endpoints, &self.shared.transport, purpose, policy.pause_max);
         let (mut timeout, mut overdue) = (policy.first_timeout, FuturesUnordered::new());
         while !time_left().is_zero() {
             let (at, patience) = (endpoints.current(), policy.patience(timeout, time_left()));

@@ -3,6 +3,7 @@
 pub(crate) mod classify;
 pub(crate) mod credentials;
 pub(crate) mod endpoint;
+mod lane;
 pub(crate) mod limits;
 pub(crate) mod request;
 pub(crate) mod retry;

@@ -98,11 +98,11 @@ export class Cluster {
           } catch (error) {
             if (!(error instanceof Failure)) throw error;
             finish(ended);
-            retries.note(ended.node, error);
+            retries.note(ended.node, error, call.purpose, ended.sent);
             if (ended === newest) until = retries.pauseEnd(error);
           }
         }
-        if (open.has(newest)) retries.note(newest.node, new Failure("no answer in time"));
+        if (open.has(newest)) retries.note(newest.node, new Failure("no answer in time"), call.purpose, newest.sent);
         if (open.size === 0) await wait(this.clock, { until, signal });
         retries.throwIfOver();
         for (const it of open) if (this.clock() >= it.sent + SILENCE_MAX_MS) finish(it);
@@ -163,12 +163,15 @@ export class Retries {
   readonly #cluster: Cluster;
   readonly #failures = new Map<number, Failure>();
   #pauseMs = PAUSE_MIN_MS;
+  /** The current try has not begun before this. */
+  #since: number;
 
   constructor(
     cluster: Cluster,
     public until = cluster.clock() + cluster.settings.timeoutMs,
   ) {
     this.#cluster = cluster;
+    this.#since = cluster.clock();
   }
 
   /** Shortens a span, so that several more tries fit into the remaining time. */
@@ -176,9 +179,12 @@ export class Retries {
     return Math.min(spanMs, Math.max((this.until - this.#cluster.clock()) / 4, PAUSE_MIN_MS));
   }
 
-  note(node: number, failure: Failure): void {
+  note(node: number, failure: Failure, purpose: Purpose = "other", tryBegan = this.#since): void {
     this.#failures.set(node, failure);
-    if (!failure.retryAfterMs) this.#cluster.leave(node);
+    if (failure.retryAfterMs) return;
+    this.#since = this.#cluster.clock();
+    this.#cluster.leave(node);
+    this.#cluster.transport.reset?.(node, purpose, tryBegan, this.#since);
   }
 
   /** Pauses grow and have jitter, so that clients which failed together do not return together. */

@@ -37,15 +37,18 @@ export class Pools {
   }
 
   closeIdle(): void {
-    for (const agent of [this.holders, this.others]) {
-      for (const socket of Object.values(agent.freeSockets).flat()) socket?.destroy();
-    }
+    closeIdle(this.holders);
+    closeIdle(this.others);
   }
 
   close(): void {
     this.holders.destroy();
     this.others.destroy();
   }
+}
+
+export function closeIdle(agent: Partial<Agent> | undefined): void {
+  for (const socket of Object.values(agent?.freeSockets ?? {}).flat()) socket?.destroy();
 }
 
 function isEmpty(sockets: Agent["sockets"]): boolean {

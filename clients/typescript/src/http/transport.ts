@@ -5,7 +5,8 @@ import https from "node:https";
 import type { ClientOptions } from "../model/options.js";
 import { Certificates } from "./certificates.js";
 import { apiKeySource, type Reloading, reloading } from "./credentials.js";
-import { descriptorLimit, Pools } from "./pools.js";
+import { closeIdle, descriptorLimit, Pools } from "./pools.js";
+import { Route } from "./route.js";
 import { Failure, type Purpose, type Reply, type Request, type Transport } from "./wire.js";
 
 interface Tls {
@@ -20,6 +21,8 @@ export class HttpTransport implements Transport {
   readonly #plain: Pools;
   readonly #tls: Reloading<Tls>;
   readonly #apiKey: () => string | undefined;
+  readonly #holderRoute = new Route();
+  readonly #otherRoute = new Route();
   #tlsPools: Pools | undefined;
 
   constructor(options: ClientOptions, warn: (message: string) => void) {
@@ -54,7 +57,8 @@ export class HttpTransport implements Transport {
       ...(key && { authorization: `Bearer ${key}` }),
     };
     const agent = this.#agent ?? this.#ownAgent(node, purpose, tls);
-    const options = { ...tls?.certificates.options, method: body ? "POST" : "GET", headers, agent };
+    const route = this.#route(purpose).options(node);
+    const options = { ...tls?.certificates.options, ...route, method: body ? "POST" : "GET", headers, agent };
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
       const request = (tls ? https : http).request(url, options, resolve);
       // Node's own `signal` option would also destroy a connection that is back in the pool.
@@ -70,9 +74,22 @@ export class HttpTransport implements Transport {
     return { status: response.statusCode ?? 0, headers: response.headers, text: chunks(response) };
   }
 
+  reset(node: number, purpose: Purpose, tryBegan: number, now: number): void {
+    if (!this.#route(purpose).moveOn(node, tryBegan, now)) return;
+    closeIdle(this.#agent);
+    for (const pools of [this.#plain, this.#tlsPools]) {
+      closeIdle(pools?.others); // Renewals borrow these too.
+      if (purpose !== "other") closeIdle(pools?.holders);
+    }
+  }
+
   close(): void {
     this.#plain.close();
     this.#tlsPools?.close();
+  }
+
+  #route(purpose: Purpose): Route {
+    return purpose === "other" ? this.#otherRoute : this.#holderRoute;
   }
 
   /**
@@ -84,7 +101,8 @@ export class HttpTransport implements Transport {
     if (purpose === "other") return pools.others;
     if (purpose === "release" || !pools.hasOnlyOtherIdle()) return pools.holders;
     if (!pools.isHolderBusy()) {
-      const opening = (tls ? https : http).get(`${this.endpoints[node]}/readyz`, { agent: pools.holders });
+      const options = { ...this.#holderRoute.options(node), agent: pools.holders };
+      const opening = (tls ? https : http).get(`${this.endpoints[node]}/readyz`, options);
       opening.on("socket", (socket) => socket.unref());
       opening.on("timeout", () => opening.destroy());
       opening.on("error", () => {}); // The next renewal connects again.

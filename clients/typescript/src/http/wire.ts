@@ -44,6 +44,11 @@ export interface Transport {
   /** The clock of `waitMs`, if it is not the client's. */
   readonly waitClock?: () => number;
   send(node: number, request: Request, signal: AbortSignal): Promise<Reply>;
+  /**
+   * Follows a failed try. The next one connects anew, because a load balancer forgets many connections at once, and
+   * goes to the next address of the endpoint's name.
+   */
+  reset?(node: number, purpose: Purpose, tryBegan: number, now: number): void;
   close(): void;
 }
 

@@ -15,6 +15,7 @@ use super::grant::{GrantBody, verify};
 use super::target::Target;
 use crate::client::Client;
 use crate::http::classify::Failure;
+use crate::http::request::Purpose;
 use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::transport::within;
 use crate::model::answer::Answer;
@@ -81,7 +82,12 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             wait_end: if admission.may_wait() { admission.wait_end } else { Some(admission.admitted) },
             deadline: admission.deadline(),
             requests: Vec::new(),
-            retries: Retries::new(&client.shared.endpoints, backoff::PAUSE_MAX),
+            retries: Retries::new(
+                &client.shared.endpoints,
+                &client.shared.transport,
+                Purpose::Other,
+                backoff::PAUSE_MAX,
+            ),
             failing_since: None,
             had_contact: admission.has_polled,
             timeout: RetryPolicy::FIRST_TIMEOUT,

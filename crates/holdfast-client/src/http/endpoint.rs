@@ -93,6 +93,10 @@ impl Endpoints {
         self.urls[at].as_str().trim_end_matches('/')
     }
 
+    pub(crate) fn host(&self, at: usize) -> &str {
+        self.urls[at].host_str().expect("an http URL has a host")
+    }
+
     pub(crate) fn first_https(&self) -> Option<&str> {
         self.urls.iter().position(|url| url.scheme() == "https").map(|at| self.url(at))
     }

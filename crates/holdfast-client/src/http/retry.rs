@@ -1,9 +1,11 @@
 //! Decides whether, when and where a failed request is retried.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::classify::Failure;
 use super::endpoint::Endpoints;
+use super::request::Purpose;
+use super::transport::Transport;
 use crate::model::error::{CallError, Unanswered};
 use crate::time::backoff::{self, Backoff};
 use crate::time::clock::Moment;
@@ -62,6 +64,10 @@ impl RetryPolicy {
 /// The failures of one call so far.
 pub(crate) struct Retries<'a> {
     endpoints: &'a Endpoints,
+    transport: &'a Transport,
+    purpose: Purpose,
+    /// The current try has not begun before this.
+    since: Instant,
     backoff: Backoff,
     /// The last failure of each endpoint, in the order of the first try.
     failures: Vec<(usize, Failure)>,
@@ -70,9 +76,23 @@ pub(crate) struct Retries<'a> {
 }
 
 impl<'a> Retries<'a> {
-    pub(crate) fn new(endpoints: &'a Endpoints, pause_max: Duration) -> Self {
+    pub(crate) fn new(
+        endpoints: &'a Endpoints,
+        transport: &'a Transport,
+        purpose: Purpose,
+        pause_max: Duration,
+    ) -> Self {
         let backoff = Backoff::up_to(pause_max);
-        Self { endpoints, backoff, failures: Vec::new(), protocol_errors: 0, may_have_happened: false }
+        Self {
+            endpoints,
+            transport,
+            purpose,
+            since: Instant::now(),
+            backoff,
+            failures: Vec::new(),
+            protocol_errors: 0,
+            may_have_happened: false,
+        }
     }
 
     /// Records a failure at endpoint `at`. Returns the pause before the retry, or the error that ends the call.
@@ -98,7 +118,11 @@ impl<'a> Retries<'a> {
                     return Err(CallError::Protocol(format!("{} gave {why}", self.endpoints.url(at))));
                 }
             }
-            Failure::Transient { may_have_happened, .. } => self.may_have_happened |= may_have_happened,
+            Failure::Transient { may_have_happened, .. } => {
+                self.may_have_happened |= may_have_happened;
+                self.transport.reset(self.endpoints.host(at), self.purpose, self.since);
+                self.since = Instant::now();
+            }
             Failure::NotConnected(_) | Failure::Tls(_) => {}
         }
         if !matches!(failure, Failure::RateLimited { .. }) {

@@ -1,8 +1,8 @@
 //! Sends one HTTP request, without retries.
 
 use std::error::Error;
-use std::sync::Mutex;
-use std::time::Duration;
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use holdfast_tls::rustls::ClientConfig;
@@ -12,14 +12,11 @@ use reqwest::header::{ACCEPT, CONTENT_TYPE};
 
 use super::classify::Failure;
 use super::credentials::ApiKey;
+use super::lane::Lane;
 use super::request::{Purpose, Request};
 
 /// The largest body that is read. A full page of locks with full queues fits.
 const BODY_LEN_MAX: usize = 64 * 1024 * 1024;
-const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
-const IDLE_CONNECTIONS_MAX: usize = 8;
-/// TCP keepalive detects a vanished node after about this time, also during a long wait.
-const DEAD_PEER_AFTER: Duration = Duration::from_secs(5);
 
 /// A connection pool. Dropping a request closes its connection, which makes the service cancel a wait.
 #[derive(Debug)]
@@ -39,11 +36,11 @@ pub(crate) enum Tls {
 }
 
 /// The connections that were made with one state of the certificate folder.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Pool {
     /// For renewals and releases, so that no wait takes their connections.
-    holders: reqwest::Client,
-    others: reqwest::Client,
+    holders: Lane,
+    others: Lane,
     handshake: Option<Handshake>,
     generation: u64,
 }
@@ -67,36 +64,19 @@ impl Pool {
             }
         };
         Self {
-            holders: http_client(config.clone(), connect_timeout),
-            others: http_client(config, connect_timeout),
+            holders: Lane::new(config.clone(), connect_timeout),
+            others: Lane::new(config, connect_timeout),
             handshake,
             generation,
         }
     }
-}
 
-fn http_client(config: Option<ClientConfig>, connect_timeout: Duration) -> reqwest::Client {
-    let builder = reqwest::Client::builder()
-        .user_agent(concat!("holdfast-client/", env!("CARGO_PKG_VERSION")))
-        // Tokens and keys go to the endpoints only, and the caller must know of every request that was sent.
-        .no_proxy()
-        .redirect(reqwest::redirect::Policy::none())
-        .retry(reqwest::retry::never())
-        // Each request in flight has its own connection, so a renewal never queues behind a wait.
-        .http1_only()
-        .connect_timeout(connect_timeout)
-        .tcp_keepalive(DEAD_PEER_AFTER / 2)
-        .tcp_keepalive_interval(DEAD_PEER_AFTER / 4)
-        .tcp_keepalive_retries(2)
-        .pool_idle_timeout(IDLE_TIMEOUT)
-        .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
-    #[cfg(any(target_os = "android", target_os = "fuchsia", target_os = "linux"))]
-    let builder = builder.tcp_user_timeout(DEAD_PEER_AFTER);
-    let builder = match config {
-        Some(config) => builder.tls_backend_preconfigured(config),
-        None => builder.tls_certs_only([]),
-    };
-    builder.build().expect("these settings are valid and read no files")
+    fn lane(&mut self, purpose: Purpose) -> &mut Lane {
+        match purpose {
+            Purpose::Renewal | Purpose::Release => &mut self.holders,
+            Purpose::Other => &mut self.others,
+        }
+    }
 }
 
 impl Transport {
@@ -110,13 +90,18 @@ impl Transport {
     }
 
     /// After a change of the folder no request uses an old connection, whose certificate may soon expire.
-    fn pool(&self) -> Pool {
+    fn pool(&self) -> MutexGuard<'_, Pool> {
         let generation = self.generation();
         let mut pool = self.pool.lock().expect("no holder panics");
         if pool.generation < generation {
             *pool = Pool::new(&self.tls, generation, self.connect_timeout);
         }
-        pool.clone()
+        pool
+    }
+
+    /// Follows a failed try. The next one connects anew, because a load balancer forgets many connections at once.
+    pub(crate) fn reset(&self, host: &str, purpose: Purpose, try_began: Instant) {
+        self.pool().lane(purpose).reset(host, try_began);
     }
 
     /// Returns when the head of the response has arrived.
@@ -127,10 +112,9 @@ impl Transport {
         key: Option<&ApiKey>,
     ) -> Result<Response, Failure> {
         let url = format!("{base}{}", request.path);
-        let Pool { holders, others, handshake, .. } = self.pool();
-        let client = match request.purpose() {
-            Purpose::Renewal | Purpose::Release => holders,
-            Purpose::Other => others,
+        let (client, handshake) = {
+            let mut pool = self.pool();
+            (pool.lane(request.purpose()).client.clone(), pool.handshake.clone())
         };
         let mut builder = client.request(request.method.clone(), url).header(ACCEPT, "application/json");
         if let Some(key) = key {

@@ -186,7 +186,8 @@ class Attempt:
             if not probe.result():
                 raise Failure("it does not serve")
             self._had_contact, self._failing_since = True, None
-            if core.now >= successor_due:
+            # After a miss, the probe has reached the node by another way than this request.
+            if core.now >= successor_due or core.probe_missed_at.get(node, -math.inf) > sent:
                 return
 
     def _note_failure(self) -> float:

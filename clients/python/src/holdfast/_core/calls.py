@@ -45,6 +45,7 @@ class Core(Scheduler):
         self.outbox: deque[Exchange] = deque()
         self.node = 0
         self.on_failure: Callable[[str], object] = lambda _: None
+        self.probe_missed_at: dict[int, float] = {}
         self._served_at: dict[int, float] = {}
         self._probes: dict[int, Task[bool]] = {}
 
@@ -70,7 +71,8 @@ class Core(Scheduler):
         try:
             while True:
                 node, left = self.node, retries.until - self.now
-                newest, timeout = self.spawn(self.ask(node, request, read, left)), min(patience, max(left / 3, 0.01))
+                timeout = min(patience, max(left / 3, 0.01))
+                newest = self.spawn(self.ask(node, request, read, left, overdue_after=timeout))
                 tries[newest] = node
                 due = self.now + timeout
                 while not newest.done and self.now < due:
@@ -92,13 +94,19 @@ class Core(Scheduler):
         finally:
             self.cancel(*tries)
 
-    def ask(self, node: int, request: Request, read: Callable[[Json], T], timeout: float) -> Operation[tuple[float, T]]:
+    def ask(
+        self, node: int, request: Request, read: Callable[[Json], T], timeout: float, overdue_after: float = math.inf
+    ) -> Operation[tuple[float, T]]:
         """One try of a call. Raises `Refused` or `Failure`."""
         sent, exchange = self.now, self.send(node, request)
         try:
-            yield Wait(exchange, until=sent + timeout)
-        finally:
+            yield Wait(exchange, until=sent + min(overdue_after, timeout))
+            if not exchange.done and overdue_after < timeout:
+                exchange.overdue.fire()
+                yield Wait(exchange, until=sent + timeout)
             exchange.fail(Failure(f"no answer within {timeout:.3g} s"))
+        finally:
+            exchange.fire()  # A cancelled try hangs up, and says nothing against its address.
         return sent, exchange.result(read)
 
     def send(self, node: int, request: Request) -> Exchange:
@@ -117,11 +125,12 @@ class Core(Scheduler):
         for _ in range(2):
             sent, exchange = self.now, self.send(node, Request("/readyz", pool="waits"))
             yield Wait(exchange, until=sent + FIRST_TIMEOUT)
-            exchange.fire()
+            exchange.fail(Failure("no answer to a probe"))
             # A proxy that does not pass this path on says nothing about the node.
             if 200 <= exchange.status < 500:
                 self._served_at[node] = sent
                 return True
+            self.probe_missed_at[node] = self.now
         return False
 
 

@@ -48,6 +48,7 @@ class EventStream:
                 try:
                     yield from self._read(exchange)
                 except Failure as failure:
+                    exchange.fail(failure)
                     self._disconnect()
                     yield from retries.after(exchange.node, failure)
 

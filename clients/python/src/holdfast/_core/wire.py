@@ -85,6 +85,8 @@ class Exchange(Signal):
         self.body = bytearray()
         self.failure: Failure | None = None
         self.progress = Signal()
+        self.overdue = Signal()
+        """Fires if the answer is late, and the request stays open beside another try."""
 
     def receive_head(self, status: int, headers: dict[str, str]) -> None:
         self.status, self.headers = status, headers

@@ -33,6 +33,11 @@ class _Pool:
     busy: int = 0
     idle_since: dict[Connection, float] = field(default_factory=dict)
     queue: dict[Exchange, None] = field(default_factory=dict)
+    overdue: set[Connection] = field(default_factory=set)
+
+    def has_room(self) -> bool:
+        """A reserve lets retries through when all connections are dead."""
+        return self.busy < self.busy_max + min(len(self.overdue), self.busy_max / 4)
 
 
 class Transport:
@@ -80,7 +85,7 @@ class Transport:
     def dispatch(self) -> None:
         """Sends the queued exchanges for which there is a connection."""
         for (node, _), pool in self._pools.items():
-            while pool.queue and pool.busy < pool.busy_max:
+            while pool.queue and pool.has_room():
                 exchange = next(iter(pool.queue))
                 tls = self._tls() if self._tls and self._settings.endpoints[node].is_tls else None
                 try:
@@ -134,6 +139,7 @@ class Transport:
         del pool.queue[exchange]
         pool.busy += 1
         exchange.listeners[self] = partial(self._end, connection, exchange, pool)
+        exchange.overdue.listeners[self] = partial(self._note_overdue, connection, exchange, pool)
         connection.begin(exchange, self._settings.api_key())
         if connection.is_connected:
             self._proceed(connection)
@@ -148,17 +154,28 @@ class Transport:
 
     def _end(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
         pool.busy -= 1
+        pool.overdue.discard(connection)
+        exchange.overdue.listeners.clear()
         connection.exchange = None
         if (failure := exchange.failure) and failure.permanent and self._tls and self._tls.problem:
             failure.args = (f"{failure} (the earlier files are still in use: {self._tls.problem})",)
-        # One name may stand for several nodes, so the next try should reach another address.
-        has_failed = not 0 < exchange.status < 500
+        has_failed = exchange.failure or exchange.status >= 500
         if has_failed:
-            self._resolvers[exchange.node].note_failure(connection.address)
+            self._note_failure(connection, exchange, pool)
         if connection.is_reusable() and not has_failed and len(pool.idle_since) < self._pool_size:
             pool.idle_since[connection] = clock.now()
         else:
             self._discard(connection)
+
+    def _note_overdue(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
+        pool.overdue.add(connection)
+        self._note_failure(connection, exchange, pool)
+
+    def _note_failure(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
+        """The next try connects anew, to the name's next address. A load balancer forgets many connections at once."""
+        self._resolvers[exchange.node].note_failure(connection.address)
+        for idle in list(pool.idle_since):
+            self._discard(idle)
 
     def _discard(self, connection: Connection) -> None:
         self._connections.pop(connection).idle_since.pop(connection, None)

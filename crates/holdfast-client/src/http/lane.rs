@@ -1,0 +1,90 @@
+//! The connections for one kind of request, and the address of each new one.
+
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+use holdfast_tls::rustls::ClientConfig;
+use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
+const IDLE_CONNECTIONS_MAX: usize = 8;
+/// TCP keepalive detects a vanished node after about this time, also during a long wait.
+const DEAD_PEER_AFTER: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(super) struct Lane {
+    pub(super) client: reqwest::Client,
+    config: Option<ClientConfig>,
+    connect_timeout: Duration,
+    resolver: Resolver,
+    reset_at: Option<Instant>,
+}
+
+impl Lane {
+    pub(super) fn new(config: Option<ClientConfig>, connect_timeout: Duration) -> Self {
+        let resolver = Resolver::default();
+        let client = http_client(config.clone(), connect_timeout, resolver.clone());
+        Self { client, config, connect_timeout, resolver, reset_at: None }
+    }
+
+    /// Drops the idle connections, and moves on to the host's next address. A try that began before the last reset says
+    /// nothing about what came after it.
+    pub(super) fn reset(&mut self, host: &str, try_began: Instant) {
+        if Some(try_began) < self.reset_at {
+            return;
+        }
+        self.reset_at = Some(Instant::now());
+        *self.resolver.skipped.entry(host.to_owned()).or_default() += 1;
+        self.client = http_client(self.config.clone(), self.connect_timeout, self.resolver.clone());
+    }
+}
+
+/// reqwest tries the next address only if it cannot connect, and a frozen process still accepts connections.
+#[derive(Clone, Debug, Default)]
+struct Resolver {
+    /// For each host, how many of its addresses go last.
+    skipped: HashMap<String, usize>,
+}
+
+impl Resolve for Resolver {
+    fn resolve(&self, name: Name) -> Resolving {
+        let skipped = self.skipped.get(name.as_str()).copied().unwrap_or_default();
+        Box::pin(async move {
+            let mut found: Vec<SocketAddr> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
+            let first = skipped.checked_rem(found.len()).unwrap_or_default();
+            found.rotate_left(first);
+            let addresses: Addrs = Box::new(found.into_iter());
+            Ok(addresses)
+        })
+    }
+}
+
+fn http_client(
+    config: Option<ClientConfig>,
+    connect_timeout: Duration,
+    resolver: Resolver,
+) -> reqwest::Client {
+    let builder = reqwest::Client::builder()
+        .user_agent(concat!("holdfast-client/", env!("CARGO_PKG_VERSION")))
+        // Tokens and keys go to the endpoints only, and the caller must know of every request that was sent.
+        .no_proxy()
+        .redirect(reqwest::redirect::Policy::none())
+        .retry(reqwest::retry::never())
+        // Each request in flight has its own connection, so a renewal never queues behind a wait.
+        .http1_only()
+        .dns_resolver(resolver)
+        .connect_timeout(connect_timeout)
+        .tcp_keepalive(DEAD_PEER_AFTER / 2)
+        .tcp_keepalive_interval(DEAD_PEER_AFTER / 4)
+        .tcp_keepalive_retries(2)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .pool_max_idle_per_host(IDLE_CONNECTIONS_MAX);
+    #[cfg(any(target_os = "android", target_os = "fuchsia", target_os = "linux"))]
+    let builder = builder.tcp_user_timeout(DEAD_PEER_AFTER);
+    let builder = match config {
+        Some(config) => builder.tls_backend_preconfigured(config),
+        None => builder.tls_certs_only([]),
+    };
+    builder.build().expect("these settings are valid and read no files")
+}
