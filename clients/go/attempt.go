@@ -47,7 +47,8 @@ func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
 	defer leave()
 	if s.session != nil {
 		var cancel func()
-		ctx, cancel = endWith(ctx, s.session.context())
+		_ = s.session.err() // Ends its context if its deadline is over.
+		ctx, cancel = endWith(ctx, s.session.context().Context)
 		defer cancel()
 	}
 	a := &attempt{client: c, spec: s, waitEnd: c.now() + s.wait, hasBegun: ctx.Err() == nil}

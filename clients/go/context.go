@@ -17,20 +17,30 @@ func (l *lease) newContext() *leaseContext {
 	return &leaseContext{ctx, cancel, l}
 }
 
-func (l *lease) context() context.Context {
+func (l *lease) context() *leaseContext {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.work
 }
 
 func (c *leaseContext) Done() <-chan struct{} {
+	c.lease.canSeeSignal.Store(true)
 	c.check()
 	return c.Context.Done()
 }
 
 func (c *leaseContext) Err() error {
 	c.check()
-	return c.Context.Err()
+	return c.lease.tell(c.Context.Err())
+}
+
+// Value is how [context.Cause] asks: it looks for the context that can be cancelled.
+func (c *leaseContext) Value(key any) any {
+	value := c.Context.Value(key)
+	if value == c.Context {
+		_ = c.lease.tell(c.Context.Err())
+	}
+	return value
 }
 
 func (c *leaseContext) String() string { return "holdfast.Context(" + c.lease.spec.name() + ")" }

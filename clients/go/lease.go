@@ -38,6 +38,8 @@ type lease struct {
 
 	isOwnerLent       atomic.Bool // Whether an inner attempt or hold uses its owner.
 	hasWork           atomic.Bool // Whether a function of Do, Once or Lead runs under it.
+	canSeeSignal      atomic.Bool // Whether the holder has taken the channel of its context, or has been told to stop.
+	isReleasing       atomic.Bool // Whether its release has begun.
 	isHandOverRefused atomic.Bool // Whether the last hand-over ended the work's context, and was then refused.
 	taker             taker
 }

@@ -30,7 +30,7 @@ func (c *Client) LockMany(ctx context.Context, names []string, options ...Option
 }
 
 // Do runs work under a lock, which it takes like [Client.Lock] and releases even after a panic. The context of work
-// ends when ctx ends or the lock is lost. With [Every], the run is completed if work returns nil.
+// ends when ctx ends or the lock is lost. With [Every], the run is completed as by [Client.Once].
 //
 // The error joins that of work and a loss. A release without an answer is only logged, because the work is done.
 func (c *Client) Do(ctx context.Context, name string, work func(context.Context, *Held) error, options ...Option) error {
@@ -45,6 +45,9 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 // Once runs work on one of the machines that call it, once in each interval of their schedule, and reports whether it
 // ran here. A run counts if work returns nil. While another machine runs or has completed it, Once returns false and
 // nil. With [Wait] it waits for that run, and takes over if it fails. An unreachable cluster is an error.
+//
+// Work that can have seen its context end may have stopped halfway, so its nil does not count. To complete the run even
+// then, end the work with "return held.Complete(ctx)".
 //
 // The interval has a tolerance for the jitter of cron. With a [time.Ticker] on each machine, add [Strict].
 func (c *Client) Once(
@@ -100,7 +103,7 @@ func (h *Held) Context() context.Context { return h.lease.context() }
 
 // Err returns nil while the lock is held, then a [*LostError] or [ErrReleased]. It only reads the clock, so call it
 // before each step of the work.
-func (h *Held) Err() error { return h.lease.err() }
+func (h *Held) Err() error { return h.lease.tell(h.lease.err()) }
 
 // Name returns the name of the first lock.
 func (h *Held) Name() string { return h.lease.spec.name() }
@@ -125,7 +128,13 @@ func (h *Held) Grants() []Grant {
 }
 
 // TimeLeft returns how long the holder may rely on the lock without another renewal.
-func (h *Held) TimeLeft() time.Duration { return h.lease.timeLeft() }
+func (h *Held) TimeLeft() time.Duration {
+	left := h.lease.timeLeft()
+	if left == 0 {
+		h.lease.canSeeSignal.Store(true)
+	}
+	return left
+}
 
 // Detach says that another goroutine will release the lock, so that the goroutine which took it may wait for it again.
 // It returns h, as in "go work(held.Detach())". For another process, see [Held.Export].
@@ -146,7 +155,7 @@ func (h *Held) Complete(ctx context.Context) error { return h.lease.release(ctx,
 func (h *Held) run(ctx context.Context, work func(context.Context, *Held) error) (err error) {
 	workCtx, cancel := context.WithCancelCause(context.WithValue(ctx, leaseKey{}, h.lease))
 	// A hand-over ends the context before the hold has an error.
-	stop := context.AfterFunc(h.Context(), func() { cancel(cmp.Or(h.Err(), ErrReleased)) })
+	stop := context.AfterFunc(h.lease.context().Context, func() { cancel(cmp.Or(h.lease.err(), ErrReleased)) })
 	mode := unfinished
 	h.lease.hasWork.Store(true)
 	defer func() {
@@ -157,7 +166,7 @@ func (h *Held) run(ctx context.Context, work func(context.Context, *Held) error)
 			err = errors.Join(err, lost)
 		}
 	}()
-	if err = work(&leaseContext{workCtx, cancel, h.lease}, h); err == nil {
+	if err = work(&leaseContext{workCtx, cancel, h.lease}, h); err == nil && h.lease.completesByReturn(ctx) {
 		mode = completed
 	}
 	return err

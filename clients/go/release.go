@@ -42,6 +42,7 @@ func (l *lease) release(ctx context.Context, mode releaseMode) error {
 // startRelease returns a channel that is closed when the release has its result. Only the first call counts.
 func (l *lease) startRelease(mode releaseMode) <-chan struct{} {
 	l.releaseOnce.Do(func() {
+		l.isReleasing.Store(true)
 		_ = l.err() // A deadline that is over comes before the release.
 		lost := errors.Is(l.end(ErrReleased), ErrLost)
 		if session := l.spec.session; session != nil && session.err() != nil && !l.completesRun(mode) {

@@ -31,7 +31,7 @@ func (s *Session) ID() string { return s.lease.grant.SessionID }
 func (s *Session) Context() context.Context { return s.lease.context() }
 
 // Err returns nil while the session is open, then a [*LostError] or [ErrReleased].
-func (s *Session) Err() error { return s.lease.err() }
+func (s *Session) Err() error { return s.lease.tell(s.lease.err()) }
 
 // End ends the session and frees all its locks, like [Held.Release].
 func (s *Session) End(ctx context.Context) error { return s.lease.release(ctx, unfinished) }

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Lets drivers contend at a real cluster, and checks that while one says "held", no other does.
 
-It reads one step a line, and writes `ok` after each, so that its caller can break the nodes in between. Its verdict goes
-to standard error. README.md lists the steps.
+It reads one step a line, and writes `ok` after each, so that its caller can break the nodes in between. Its verdict
+goes to standard error. README.md lists the steps.
 """
 
 from __future__ import annotations

@@ -130,7 +130,8 @@ class Holder:
         await self._take("work", ttl)
         self.driver.send("close", timeout_ms=3_600_000)
         await self.driver.event("lost")
-        enough = self._rival.tries + 3
+        await asyncio.sleep(ttl / 3)
+        enough = self._rival.tries + 2
         await until(lambda: self._rival.tries >= enough)
         self._span.end = time.monotonic()
         self.driver.send("finish")

@@ -4,10 +4,12 @@ import logging
 import signal
 import socket
 import threading
+from urllib.parse import urlsplit
 
 import pytest
 
 import holdfast
+from holdfast._io import transport
 from holdfast._io.connection import Connection
 from support import BINARY, HOUR, PATIENCE, eventually, free_address
 
@@ -82,6 +84,34 @@ def test_each_address_of_a_name_is_tried_and_slow_dns_blocks_nothing(endpoints, 
     with holdfast.Client("localhost,slow,unknown", timeout=PATIENCE) as locks:
         assert locks.get(name).state == "free"
     over.set()
+
+
+@pytest.mark.parametrize("wait", [0, None])
+def test_a_name_whose_first_address_is_frozen_is_reached(endpoints, name, monkeypatch, threads, wait):
+    node = urlsplit(endpoints.split(",")[0])
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        found = [(socket.AF_INET, 0, 0, "", it) for it in (frozen.getsockname(), (node.hostname, node.port))]
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: found)
+        with holdfast.Client("localhost", timeout=PATIENCE, long_poll=570) as locks:
+            threads.submit(locks.lock(name, wait=wait).acquire).result(PATIENCE).release()
+
+
+def test_a_renewal_is_retried_when_dead_connections_fill_its_pool(locks, name, clock, monkeypatch):
+    monkeypatch.setattr(transport, "short_calls_max", lambda _: 1)
+    begin = Connection.begin
+
+    def send_only_a_part(connection, exchange, key):
+        monkeypatch.setattr(Connection, "begin", begin)
+        begin(connection, exchange, key)
+        connection._unsent = connection._unsent[:1]
+        stuck.append(exchange)
+
+    stuck = []
+    with locks.lock(name, ttl=HOUR) as held:
+        monkeypatch.setattr(Connection, "begin", send_only_a_part)
+        clock.jump(HOUR / 2)
+        eventually(lambda: held.time_left > HOUR / 2)
+    assert not stuck[0].failure, "the retry has waited for the node to close the dead connection"
 
 
 def test_the_password_of_an_endpoint_is_neither_sent_nor_shown():

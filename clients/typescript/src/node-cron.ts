@@ -1,6 +1,7 @@
 /** The plug-in point of node-cron, typed by its shape. */
 
 import type { Client } from "./client.js";
+import { runOutsideScopes } from "./holds/parties.js";
 import { checkKeys, DAY_MS } from "./model/arguments.js";
 
 /** How long the service remembers a run, for machines whose clocks are behind. */
@@ -33,7 +34,8 @@ export function nodeCronCoordinator(locks: Client, options: { prefix?: string } 
             });
             decide(true);
           });
-        const run: Promise<unknown> = locks.once(prefix + key, lease, work)();
+        // The task gets no signal, so it completes its run whatever the holds around the scheduler have been told.
+        const run: Promise<unknown> = runOutsideScopes(locks.once(prefix + key, lease, work));
         run.then(() => decide(false), fail);
       });
     },

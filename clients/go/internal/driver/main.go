@@ -146,9 +146,9 @@ func (d *driver) call(ctx context.Context, c command) (event, error) {
 }
 
 func (d *driver) burst(ctx context.Context, c command) {
-	hold := func(context.Context, *holdfast.Held) error {
+	hold := func(_ context.Context, held *holdfast.Held) error {
 		time.Sleep(ms(c.Hold))
-		return nil
+		return held.Err()
 	}
 	ended := make(chan error)
 	for i := range c.Count {

@@ -67,10 +67,10 @@ func TestClosingInsideTheWorkReleasesEverythingAfterIt(t *testing.T) {
 
 func TestAJobThatSucceedsDuringAShutdownIsCompletedBeforeItsSessionEnds(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *scene) {
-		_, err := s.locks.Once(s.ctx, s.name, time.Hour, func(ctx context.Context, _ *holdfast.Held) error {
+		_, err := s.locks.Once(s.ctx, s.name, time.Hour, func(ctx context.Context, held *holdfast.Held) error {
 			s.startShutdown(s.ctx)
 			<-ctx.Done()
-			return nil
+			return held.Complete(ctx)
 		}, holdfast.InSession(must(s.locks.OpenSession(s.ctx, hour))))
 		is(t, err, holdfast.ErrLost)
 		is(t, errorOf(s.others.Lock(s.ctx, s.name, holdfast.Every(time.Hour))), holdfast.ErrAlreadyDone)

@@ -6,6 +6,7 @@ import type { Json } from "../model/answers.js";
 import { checkKeys, copyJson } from "../model/arguments.js";
 import { LockLostError, RefusedError, UnreachableError } from "../model/errors.js";
 import type { Grant, Held, Leadership, Renewing, Session } from "../model/held.js";
+import { noteAnswer, noteListener } from "./completion.js";
 import type { Lease } from "./lease.js";
 import { enterScope } from "./parties.js";
 import { writeTicket } from "./ticket.js";
@@ -40,11 +41,14 @@ export class Handle implements Renewing {
   }
 
   get signal(): AbortSignal {
+    noteListener(this.#lease);
     return this.#lease.signal;
   }
 
   get isHeld(): boolean {
-    return this.#lease.isHeld();
+    if (this.#lease.isHeld()) return true;
+    noteAnswer(this.#lease);
+    return false;
   }
 
   get timeLeftMs(): number {
@@ -53,10 +57,13 @@ export class Handle implements Renewing {
 
   check(): void {
     this.requireHeld();
-    this.signal.throwIfAborted();
+    const { signal } = this.#lease;
+    if (signal.aborted) noteAnswer(this.#lease);
+    signal.throwIfAborted();
   }
 
   lost(): Promise<LockLostError | undefined> {
+    noteListener(this.#lease);
     return this.#lease.lost();
   }
 
@@ -68,10 +75,12 @@ export class Handle implements Renewing {
 
   async release(options: { done?: boolean } = {}): Promise<void> {
     checkKeys(options, ["done"]);
+    this.#lease.isReleasing = true;
     this.#ending ??= this.#release(options.done ?? false);
     try {
       await this.#ending;
     } catch (error) {
+      noteAnswer();
       if (error instanceof LockLostError) this.#hasThrownLoss = true;
       else this.#ending = undefined;
       throw error;

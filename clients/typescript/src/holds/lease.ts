@@ -19,6 +19,10 @@ export class Lease {
   onChange: (isInForce: boolean) => void = () => {};
   /** Whether known work runs under it: a callback as of `withLock`, or a block of `await using`. */
   hasScope = false;
+  /** Whether the holder has taken a signal or a promise of the loss, or has been told to stop. */
+  canSeeSignal = false;
+  /** Whether the holder has asked for the release. */
+  isReleasing = false;
   /** Whether the holder has let go of it, by a release or by passing it on. A loss alone does not stop the work. */
   isFinished = false;
   readonly finished: Promise<void>;

@@ -29,8 +29,13 @@ export function enterScope(lease: Lease): void {
   scopes.enterWith(extended(lease));
 }
 
-export function runOutsideScopes(task: () => void): void {
-  scopes.run([], task);
+export function runOutsideScopes<T>(task: () => T): T {
+  return scopes.run([], task);
+}
+
+/** The leases that the caller works under, also those that are lost. */
+export function leasesInScope(): readonly Lease[] {
+  return scopes.getStore() ?? [];
 }
 
 export function hasScopes(): boolean {
@@ -39,17 +44,17 @@ export function hasScopes(): boolean {
 
 /** Whether the caller is part of work that a closing client waits for. */
 export function isInsideWork(cluster: Cluster): boolean {
-  return (scopes.getStore() ?? []).some((it) => it.cluster === cluster && !it.isFinished);
+  return leasesInScope().some((it) => it.cluster === cluster && !it.isFinished);
 }
 
 function extended(lease: Lease): Lease[] {
-  return [...new Set([...(scopes.getStore() ?? []), lease])].filter((it) => it.isHeld());
+  return [...new Set([...leasesInScope(), lease])].filter((it) => it.isHeld());
 }
 
 function enclosing(cluster: Cluster): Lease[] {
   const { endpoints } = cluster.transport;
   const isSameCluster = (it: Lease) => it.cluster.transport.endpoints.some((url) => endpoints.includes(url));
-  return (scopes.getStore() ?? []).filter((it) => isSameCluster(it) && it.isHeld() && it.granted.grants.length > 0);
+  return leasesInScope().filter((it) => isSameCluster(it) && it.isHeld() && it.granted.grants.length > 0);
 }
 
 /**

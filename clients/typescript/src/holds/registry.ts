@@ -8,6 +8,7 @@ import { lossOf } from "../http/wire.js";
 import { HoldfastError, LockLostError, RefusedError, UnreachableError } from "../model/errors.js";
 import type { HoldOptions } from "../model/options.js";
 import { childController, wait } from "../time/wait.js";
+import { noteAnswer } from "./completion.js";
 import { type CleanUp, leaseOf, SessionHandle } from "./handles.js";
 import { Lease } from "./lease.js";
 import { blockedByUnscoped, defaultOwner, isInsideWork, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
@@ -37,6 +38,9 @@ export class Registry {
     try {
       call.signal.throwIfAborted();
       return await this.#track(work(call.signal));
+    } catch (error) {
+      if (this.closed.aborted) noteAnswer();
+      throw error;
     } finally {
       call.abort();
     }

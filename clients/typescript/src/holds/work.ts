@@ -1,10 +1,12 @@
 /** Runs a caller's function under a hold. */
 
+import { types } from "node:util";
 import { PAUSE_MAX_MS } from "../calls/cluster.js";
 import { labelOf, type Target } from "../calls/target.js";
 import { LockLostError, UnreachableError } from "../model/errors.js";
 import type { CampaignOptions } from "../model/options.js";
 import { wait } from "../time/wait.js";
+import { completesByReturn } from "./completion.js";
 import { finish, type HeldHandle, LeadershipHandle, leaseOf } from "./handles.js";
 import { runInScope } from "./parties.js";
 import type { Registry } from "./registry.js";
@@ -23,9 +25,12 @@ export async function runUnder<H extends HeldHandle, T>(held: H, work: Work<H, T
     await finish(held, false).catch(() => {});
     // Node's own functions wrap the reason of a signal in an AbortError.
     const { name, cause } = Object(error);
-    throw name === "AbortError" && held.signal.aborted && cause === held.signal.reason ? cause : error;
+    throw name === "AbortError" && lease.signal.aborted && cause === lease.signal.reason ? cause : error;
   }
-  await finish(held, lease.requests.target.fields.once !== undefined);
+  if (types.isGeneratorObject(result)) {
+    lease.cluster.settings.warn(`a generator runs after the release of ${lease.label}; consume it inside the work`);
+  }
+  await finish(held, completesByReturn(lease));
   return result;
 }
 

@@ -14,6 +14,7 @@ from .._core.tasks import Task
 from .._core.values import Duration
 from .._io.runtime import Source
 from ..errors import ClientClosed, LockBusy
+from . import completion
 from .factory import LockFactory
 from .guard import Guard, LockGuard, SessionGuard
 from .place import Place
@@ -30,6 +31,7 @@ class AsyncGuard(Guard):
     @property
     def lost(self) -> asyncio.Event:
         """Set when the lease is lost. Each event loop gets an event of its own."""
+        completion.note_listener(self._claim)
         events = self._claim.kept.listeners.loop_events
         try:
             event = events.setdefault(asyncio.get_running_loop(), asyncio.Event())
@@ -58,12 +60,15 @@ class AsyncGuard(Guard):
             if self._claim.close():
                 self._engine.post(Task(self._hold.release()))
             return
+        if body and body.is_cancelled:
+            completion.note_answer(self._claim)
+        done = completion.completes_run(self._claim, error)
         is_our_cancellation = body and body.uncancel() and isinstance(error, asyncio.CancelledError)
         if is_our_cancellation and error:
             error = error.__cause__  # The error of an inner block whose release we have interrupted, if any.
         try:
             with self._leaving(error):
-                await self.release(done=self._completes_run(error))
+                await self.release(done=done)
         except asyncio.CancelledError as cancelled:
             raise cancelled from (error if isinstance(error, Exception) else None)
         if is_our_cancellation and error:

@@ -77,7 +77,9 @@ class KeptHold:
         self.runtime = runtime
         self.engine: Engine = runtime.engine()
         self.open_claims: list[int] = []
-        self._session = session  # Keeps the session from being collected while its locks are in use.
+        self.can_see_loss = False
+        """Whether the holder listens for a loss, or has been told that its client is closed."""
+        self.session = session  # Keeps the session from being collected while its locks are in use.
         target = replace(target, fields={**target.fields, "owner": owner})
         self.hold: Hold = Hold(self.engine.core, target, session.hold if session else None)
         self.listeners = LossListeners()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import contextlib
 import gc
 import inspect
@@ -13,6 +15,7 @@ from collections.abc import Callable
 from types import CellType, CodeType, FrameType
 from typing import Any, TypeVar
 
+from .._io.log import log
 from .place import caller_frames
 
 T = TypeVar("T")
@@ -73,6 +76,8 @@ def finished(result: T) -> T:
         raise TypeError("the coroutine would run after the release; decorate the `async def` directly")
     if (inspect.isgenerator(result) or inspect.isasyncgen(result)) and result.__name__ != "<genexpr>":
         raise TypeError(_GENERATOR)
+    if isinstance(result, asyncio.Future | concurrent.futures.Future) and not result.done():
+        log.warning("a job has returned a future whose work goes on without the lock; wait for it inside the job")
     return result
 
 

@@ -10,7 +10,7 @@ from typing import NoReturn
 from .._core.tasks import Operation
 from .._io.log import log
 from ..errors import HoldfastError, LockLost, LossReason
-from . import abandoned, nesting
+from . import abandoned, completion, nesting
 from .claim import Claim
 from .place import Place
 from .waiting import current_caller
@@ -34,11 +34,20 @@ class Guard:
     @property
     def is_held(self) -> bool:
         """False after a loss, and from the start of a release."""
-        return self._claim.is_held
+        if self._claim.is_held:
+            return True
+        completion.note_answer(self._claim)
+        return False
 
     @property
     def loss_reason(self) -> LossReason | None:
         """Why the lease was lost. None while it is held, and after its release."""
+        if reason := self._loss():
+            completion.note_answer(self._claim)
+        return reason
+
+    def _loss(self) -> LossReason | None:
+        """`loss_reason` for the client's own use, which tells the job nothing."""
         return "forked" if self._engine.is_inherited else self._hold.loss(self._engine.now())
 
     @property
@@ -62,7 +71,7 @@ class Guard:
         return self._hold.token
 
     def __repr__(self) -> str:
-        state = "held" if self.is_held else f"lost ({self.loss_reason})" if self.loss_reason else "released"
+        state = "held" if self._claim.is_held else f"lost ({self._loss()})" if self._loss() else "released"
         return (
             f"<{type(self).__name__} of {self._claim.target.label}: {'detached' if self._hold.is_detached else state}>"
         )
@@ -93,7 +102,7 @@ class Guard:
         is_last = self._claim.close()
         reason = self.loss_reason
         # A closing client keeps its leases until the work has ended, so the run still counts.
-        hold.is_done = done and is_last and reason in (None, "closed")
+        hold.is_done |= done and is_last and reason in (None, "closed")
         if reason and (reason == "closed" or not is_last):
             if is_last:
                 self._engine.post(hold.end_work)
@@ -103,14 +112,10 @@ class Guard:
         hold.is_releasing = True
         return hold.release(done=done)
 
-    def _completes_run(self, error: BaseException | None) -> bool:
-        succeeded = error is None or (isinstance(error, SystemExit) and error.code in (None, 0))
-        return succeeded and "once" in self._claim.target.fields
-
     @contextmanager
     def _leaving(self, body_error: BaseException | None) -> Iterator[None]:
         """Surrounds the release at the end of `with`. Only a loss is raised, and never in place of the body's error."""
-        reason = self.loss_reason
+        reason = self._loss()
         try:
             yield
         except HoldfastError as error:

@@ -12,7 +12,7 @@ from .._core.target import Target
 from .._core.values import Duration, seconds
 from .._io.runtime import Source
 from ..models import Holder
-from . import abandoned, nesting
+from . import abandoned, completion, nesting
 from .claim import Claim, KeptHold
 from .guard import Guard, SessionGuard
 from .open_claims import OpenClaims
@@ -46,7 +46,9 @@ class LockRequest(Generic[G]):
     def owned(self) -> bool:
         """Whether the caller holds the lock through this object. It sends nothing."""
         claim = self._claims.own(Place())
-        return bool(claim and claim.is_held)
+        is_held = bool(claim and claim.is_held)
+        completion.note_answer()
+        return is_held
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} of {self._target.label}>"
@@ -72,6 +74,8 @@ class LockRequest(Generic[G]):
         """Returns the guard of a new attempt or of a reentry, and what to check while the attempt waits."""
         runtime, place, session = self._source(), Place.of_acquire(), self._session
         self._claims.note_attempt(place)
+        if runtime.is_closed:
+            completion.note_answer()
         if session:
             session.check()
         if self._is_reentrant and (claim := nesting.reenter(runtime, target, place, is_block=is_block)):
@@ -98,6 +102,7 @@ class LockRequest(Generic[G]):
 
     def _give_up(self, guard: G) -> bool:
         """Undoes `_begin` and `_keep`. Returns whether the hold has to be abandoned."""
+        completion.note_answer()
         self._claims.discard(guard._claim)
         if is_last := guard._claim.close():
             guard._claim.kept.finalizer.detach()

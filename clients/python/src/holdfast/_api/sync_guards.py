@@ -13,6 +13,7 @@ from .._core.target import Target
 from .._core.values import Duration
 from .._io.runtime import Source
 from ..errors import ClientClosed, LockBusy
+from . import completion
 from .factory import LockFactory
 from .guard import Guard, LockGuard, SessionGuard
 from .place import Place
@@ -29,6 +30,7 @@ class SyncGuard(Guard):
     @property
     def lost(self) -> threading.Event:
         """Set when the lease is lost. `held.lost.wait(5)` is a sleep that a loss ends."""
+        completion.note_listener(self._claim)
         event = self._claim.kept.listeners.event
         if self.loss_reason and not event.is_set():
             event.set()
@@ -46,7 +48,7 @@ class SyncGuard(Guard):
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         with self._leaving(error):
-            self.release(done=self._completes_run(error))
+            self.release(done=completion.completes_run(self._claim, error))
 
 
 G = TypeVar("G", bound=SyncGuard)

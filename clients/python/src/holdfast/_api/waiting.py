@@ -89,17 +89,17 @@ class Body:
     def __init__(self, task: asyncio.Task[Any]) -> None:
         self.needs_lock = True
         self._task = task
-        self._is_cancelled = False
+        self.is_cancelled = False
         if sys.version_info >= (3, 11):
             self._earlier_cancellations = task.cancelling()
 
     def cancel(self) -> None:
-        if self.needs_lock and not self._is_cancelled:
-            self._is_cancelled = self._task.cancel()
+        if self.needs_lock and not self.is_cancelled:
+            self.is_cancelled = self._task.cancel()
 
     def uncancel(self) -> bool:
         """Withdraws our cancellation. Returns whether it was the only one, which Python 3.10 has to assume."""
         self.needs_lock = False
         if sys.version_info >= (3, 11):
-            return self._is_cancelled and self._task.uncancel() <= self._earlier_cancellations
-        return self._is_cancelled
+            return self.is_cancelled and self._task.uncancel() <= self._earlier_cancellations
+        return self.is_cancelled

@@ -31,11 +31,11 @@ class Runtime:
         self._now = now
         self._transport = transport
         self._by_pid: dict[int, Engine] = {}
-        self._is_closed = False
+        self.is_closed = False
 
     def engine(self) -> Engine:
         """Starts the engine at its first use, so a client that is made at import time has no thread before a fork."""
-        if self._is_closed:
+        if self.is_closed:
             raise ClientClosed("the client is closed; create a new one")
         pid = os.getpid()
         if pid not in self._by_pid:
@@ -50,7 +50,7 @@ class Runtime:
 
     def close(self) -> Engine | None:
         """Refuses further calls. Returns the engine that the caller has to stop."""
-        self._is_closed = True
+        self.is_closed = True
         return self._by_pid.pop(os.getpid(), None)
 
     def __reduce__(self) -> tuple[object, ...]:

@@ -1,0 +1,30 @@
+package holdfast
+
+import "context"
+
+// completesByReturn reports whether work that has returned nil has completed its run. If it can have seen the signal to
+// stop, it may have done only half, and a repeated run is better than a lost one. ctx is that of the work's caller.
+func (l *lease) completesByReturn(ctx context.Context) bool {
+	if l.isReleasing.Load() || !l.completesRun(completed) {
+		return true // The release decides.
+	}
+	if wasSignalled := l.client.closing.Load() || ctx.Err() != nil; !wasSignalled || !l.isWatched() {
+		return true
+	}
+	l.client.warn("the job returned after it was told to stop, so its run is not completed and will be repeated. "+
+		"If it has done all its work, end it with: return held.Complete(ctx)", "lock", l.spec.name())
+	return false
+}
+
+// isWatched reports whether work can see the signal at this hold, at its session, or at an enclosing hold.
+func (l *lease) isWatched() bool {
+	return l != nil && (l.canSeeSignal.Load() || l.spec.session.isWatched() || l.outer.isWatched())
+}
+
+// tell returns the answer to a holder's question whether it must stop, and remembers a yes.
+func (l *lease) tell(err error) error {
+	if err != nil {
+		l.canSeeSignal.Store(true)
+	}
+	return err
+}

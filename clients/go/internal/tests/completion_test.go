@@ -1,0 +1,64 @@
+package tests
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast.example/holdfast"
+)
+
+// A stoppedJob is what the work of Once has while it is told to stop.
+type stoppedJob struct {
+	ctx     context.Context
+	held    *holdfast.Held
+	session *holdfast.Session
+}
+
+func TestAJobThatCanHaveSeenTheSignalCompletesOnlyIfItSaysSo(t *testing.T) {
+	t.Parallel()
+	nothing := func(stoppedJob) {}
+	askContext := func(j stoppedJob) { _ = j.ctx.Err() }
+	listen := func(j stoppedJob) { j.ctx.Done() }
+	complete := func(j stoppedJob) { _ = j.held.Complete(j.ctx) }
+	for name, c := range map[string]struct {
+		before, after func(stoppedJob)
+		byCaller      bool // Whether the caller's context ends, instead of the client.
+		isRepeated    bool
+	}{
+		"never asks":            {before: nothing, after: nothing},
+		"asks only before":      {before: askContext, after: nothing},
+		"says so":               {before: listen, after: complete},
+		"listens":               {before: listen, after: nothing, isRepeated: true},
+		"asks the context":      {before: nothing, after: askContext, isRepeated: true},
+		"asks the hold":         {before: nothing, after: func(j stoppedJob) { _ = j.held.Err() }, isRepeated: true},
+		"asks for the time":     {before: nothing, after: func(j stoppedJob) { j.held.TimeLeft() }, isRepeated: true},
+		"asks the session":      {before: nothing, after: func(j stoppedJob) { _ = j.session.Err() }, isRepeated: true},
+		"cancelled, never asks": {before: nothing, after: nothing, byCaller: true},
+		"cancelled, says so":    {before: listen, after: complete, byCaller: true},
+		"cancelled, asks why":   {before: nothing, after: func(j stoppedJob) { _ = context.Cause(j.ctx) }, byCaller: true, isRepeated: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var log strings.Builder
+			s := newScene(t, connect(t, holdfast.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))), connect(t))
+			session := must(s.locks.OpenSession(s.ctx, hour))
+			ctx, cancel := context.WithCancel(s.ctx)
+			defer cancel()
+			_, _ = s.locks.Once(ctx, s.name, time.Hour, func(ctx context.Context, held *holdfast.Held) error {
+				c.before(stoppedJob{ctx, held, session})
+				if c.byCaller {
+					cancel()
+				} else {
+					ok(t, s.locks.Shutdown(s.ctx))
+				}
+				c.after(stoppedJob{ctx, held, session})
+				return nil
+			}, holdfast.InSession(session))
+			again := func(context.Context, *holdfast.Held) error { return nil }
+			same(t, must(s.others.Once(s.ctx, s.name, time.Hour, again, holdfast.Wait(patience))), c.isRepeated)
+			same(t, strings.Contains(log.String(), "held.Complete(ctx)"), c.isRepeated)
+		})
+	}
+}

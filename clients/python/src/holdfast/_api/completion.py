@@ -1,0 +1,58 @@
+"""Decides whether the end of a block completes its run of `once`. In doubt the run is repeated."""
+
+from __future__ import annotations
+
+import inspect
+import signal
+import traceback
+from functools import partial
+
+from .._io.log import log
+from . import nesting
+from .claim import Claim
+
+
+def completes_run(claim: Claim, error: BaseException | None) -> bool:
+    """A job that can have seen the signal to stop may have left half of its work undone."""
+    is_clean_exit = isinstance(error, SystemExit) and error.code in (None, 0)
+    if "once" not in claim.target.fields or not (error is None or is_clean_exit):
+        return False
+    if not (_can_have_seen_close(claim) or _is_from_signal_handler(error)):
+        return True
+    if claim.is_released:  # The job has decided by itself.
+        return claim.kept.hold.is_done
+    log.warning(
+        "the job under %s ended after it was told to stop, so its run is not completed and will be repeated. "
+        "If it has done all its work, end it with held.release(done=True)",
+        claim.target.label,
+    )
+    return False
+
+
+def note_listener(claim: Claim) -> None:
+    """The caller has taken an event, which tells it of a loss without a further question."""
+    for it in (claim, *nesting.in_context()):
+        it.kept.can_see_loss = True
+
+
+def note_answer(*claims: Claim) -> None:
+    """The caller learns whether these holds, or its client, are still in use."""
+    for it in (*claims, *nesting.in_context()):
+        if it.kept.runtime.is_closed:
+            it.kept.can_see_loss = True
+
+
+def _can_have_seen_close(claim: Claim) -> bool:
+    kept = claim.kept
+    within_reach = [kept, kept.session, *(it.kept for it in nesting.in_context())]
+    return kept.runtime.is_closed and any(it.can_see_loss for it in within_reach if it)
+
+
+def _is_from_signal_handler(error: BaseException | None) -> bool:
+    """`sys.exit(0)` in a handler of SIGTERM is raised in the middle of the job."""
+    if error is None:
+        return False
+    handlers = [signal.getsignal(number) for number in signal.valid_signals()]
+    functions = [inspect.unwrap(it.func if isinstance(it, partial) else it) for it in handlers if callable(it)]
+    codes = {getattr(it, "__code__", None) for it in functions}
+    return any(frame.f_code in codes for frame, _ in traceback.walk_tb(error.__traceback__))
