@@ -25,7 +25,7 @@ jobs:
           - name: simulation
             stages: simulation planted
           - name: clients
-            stages: python typescript go java redis
+            stages: python typescript go java clients redis
           - name: deployments
             stages: openapi helm manifests services archives dockerfile
     steps:
