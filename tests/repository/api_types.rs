@@ -1,12 +1,5 @@
 //! The types of `holdfast-api` are the Rust client's too. Decision 0010 says how they may grow.
 
-// Whoever changes the API runs these tests, but not always the client's.
-#[path = "../../crates/holdfast-client/tests/client/released/paths.rs"]
-mod paths;
-#[allow(deprecated, reason = "it uses the old names")]
-#[path = "../../crates/holdfast-client/tests/client/released/shapes.rs"]
-mod shapes;
-
 use std::path::Path;
 
 use crate::files;
