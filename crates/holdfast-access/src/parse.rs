@@ -188,6 +188,10 @@ mod tests {
             ("['a b']", 1, "a b", "letters"),
             ("[a]\n[a]", 2, "a", "duplicate"),
             ("[a]\nhold = [jobs]", 2, "hold", "TOML"),
+            ("[a]\nhold =\u{a0}['x']", 2, "hold", "a no-break space (U+00A0)"),
+            ("[a]\nhold = [\n\u{a0} 'x',\n]", 3, "the text", "a no-break space (U+00A0)"),
+            ("[a]\n\u{200b}hold = ['x']", 2, "the text", "an invisible character (U+200B)"),
+            ("[a]\nhold = [\u{201c}x\u{201d}]", 2, "hold", "a typographic quote (U+201C)"),
             (&"#".repeat(TEXT_LEN_MAX + 1), 1, "the text", "65536"),
         ];
         for (text, line, field, allowed) in cases {

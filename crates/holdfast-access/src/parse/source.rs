@@ -62,12 +62,27 @@ impl<'a> Source<'a> {
         let content =
             self.text.lines().nth(line - 1).unwrap_or_default().trim_start_matches([' ', '\t', '[']);
         let word = content.split(['=', ']', ' ']).next().filter(|word| check_caller_name(word).is_ok());
+        let hint = content.chars().find_map(pasted_character).unwrap_or_default();
         TextError {
             line,
             field: word.unwrap_or("the text").into(),
-            problem: format!("is not valid TOML: {}", error.message()),
+            problem: format!("is not valid TOML: {}{hint}", error.message()),
         }
     }
+}
+
+/// Names a character that web pages and word processors put in the place of a plain one.
+fn pasted_character(character: char) -> Option<String> {
+    let (name, advice) = match character {
+        '\u{a0}' | '\u{2007}' | '\u{202f}' => ("a no-break space", "replace it with a plain space"),
+        '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' => ("an invisible character", "remove it"),
+        '\u{2018}'..='\u{201f}' => ("a typographic quote", "replace it with a plain quote"),
+        _ if character.is_whitespace() && !character.is_ascii() => {
+            ("a special space", "replace it with a plain space")
+        }
+        _ => return None,
+    };
+    Some(format!("; this line has {name} (U+{:04X}): {advice}", u32::from(character)))
 }
 
 /// A value and its place in the text.
