@@ -288,6 +288,21 @@ mod tests {
     }
 
     #[test]
+    fn an_hourly_and_a_yearly_schedule_go_on_from_their_newest_file() {
+        for every in [1, 8_784].map(Duration::from_hours) {
+            let folder = tempfile::tempdir().unwrap();
+            let plan = BackupPlan { every, dir: folder.path().into(), keep: 1 };
+            let file = fs::File::create(plan.dir.join(own().name(&header(1, 1)))).unwrap();
+            let start = SystemTime::now();
+            file.set_modified(start - every / 4).unwrap();
+            let left = time_left(&own(), &plan);
+            assert!(left.abs_diff(every * 3 / 4) <= start.elapsed().unwrap() + Duration::from_secs(1));
+            file.set_modified(start - every).unwrap();
+            assert_eq!(time_left(&own(), &plan), Duration::ZERO);
+        }
+    }
+
+    #[test]
     fn a_name_tells_whose_it_is_and_when_it_was_taken() {
         let name = own().name(&header(1_700_000_000_123, 42));
         assert_eq!(name, "holdfast-00ff-2-20231114T221320123Z-42.hfbackup");

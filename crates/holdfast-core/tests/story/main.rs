@@ -17,6 +17,7 @@ mod key_quotas;
 mod keys;
 mod keys_and_locks;
 mod leases;
+mod long_spans;
 mod many;
 mod many_action;
 mod mass_expiry;

@@ -66,6 +66,20 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
+    async fn a_nightly_caller_is_listed_for_a_day_however_often_another_one_calls() {
+        for calls in [2, 86_400] {
+            let callers = PlainCallers::default();
+            callers.record([10, 0, 0, 1].into(), None);
+            for _ in 0..calls {
+                callers.record([10, 0, 0, 2].into(), None);
+                assert_eq!(callers.list().len(), 2);
+                tokio::time::advance(Duration::from_secs(86_400 / calls)).await;
+            }
+            assert_eq!(callers.list().len(), 1);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn the_list_keeps_the_latest_callers_for_a_day() {
         let (callers, address) = (PlainCallers::default(), IpAddr::from([10, 0, 0, 1]));
         for number in (0..=CALLERS_MAX).rev() {

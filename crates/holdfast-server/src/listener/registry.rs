@@ -253,6 +253,18 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn an_idle_timeout_of_a_day_holds_for_few_connections_and_for_many() {
+        let day = Duration::from_hours(24);
+        for count in [1, 100] {
+            let registry = ConnectionRegistry::new(day);
+            let mut tasks = JoinSet::new();
+            let _idle: Vec<_> = (0..count).map(|_| open(&registry, &mut tasks)).collect();
+            assert_eq!(closed_within(&registry, day - Duration::from_secs(1)).await, 0);
+            assert_eq!(closed_within(&registry, HEAD_TIMEOUT).await, count);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn a_connection_that_waits_for_a_lock_is_never_idle() {
         let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
         let connection = open(&registry, &mut tasks);
