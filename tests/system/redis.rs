@@ -36,7 +36,7 @@ async fn connect_to_each(cluster: &Cluster) -> [RedisConnection; 3] {
 }
 
 /// Repeats a command while it is answered `LOADING`, as clients do.
-async fn ask_until_served(connection: &mut RedisConnection, command: &str) -> RedisReply {
+pub(crate) async fn ask_until_served(connection: &mut RedisConnection, command: &str) -> RedisReply {
     eventually(PATIENCE, command, async || {
         Some(connection.ask(command).await).filter(|reply| !reply.to_string().starts_with("-LOADING"))
     })

@@ -5,5 +5,6 @@ mod damage;
 mod disk_full;
 mod durability;
 mod moved_data_dir;
+mod reverted_disks;
 mod snapshots;
 mod strace;

@@ -1,6 +1,6 @@
 //! The procedure of docs/operate/sites.md for a standby site, with its two dangers.
 
-use holdfast_tests::{Attempt, Cluster, PATIENCE, eventually};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, RetryingClient, eventually};
 
 use crate::storage::backups::{json_output, run};
 
@@ -53,6 +53,9 @@ async fn a_standby_takes_over_only_by_hand_and_its_fences_outrank_the_old_sites(
     })
     .await;
     assert_eq!(renewed.fence(), lost_fence);
+    let old_site = RetryingClient::new(main_site.iter().map(|id| cluster.client(*id)).collect(), 0);
+    let next_fence = old_site.acquire(&Attempt::at("next")).await.ok().fence();
+    assert!(next_fence < rival_fence, "its restart and its election have not lifted its fences");
     let old_id = cluster.cluster_id(1).await;
     eventually(PATIENCE, "the standby names the old cluster", async || {
         cluster.status(4).await.filter(|view| view.0["health"].to_string().contains(&old_id))
