@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use holdfast_core::VersionRange;
+
 use crate::files;
 
 #[test]
@@ -21,4 +23,13 @@ fn everything_that_is_released_has_the_version_of_the_program() {
     let outdated = places.iter().filter(|(path, text)| !files::text(Path::new(path)).contains(text));
     let findings: Vec<_> = outdated.map(|(path, text)| format!("{path} lacks {text:?}")).collect();
     files::none(&findings, "files with another version");
+}
+
+#[test]
+fn the_status_in_the_manual_shows_the_versions_of_the_program() {
+    let VersionRange { oldest, newest } = VersionRange::SUPPORTED;
+    let page = files::text(Path::new("docs/operate/cluster.md"));
+    let words = page.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains(&format!(" version {} answered by ", newest.0)));
+    assert!(words.contains(&format!(" {} {}-{} ", env!("CARGO_PKG_VERSION"), oldest.0, newest.0)));
 }
