@@ -1,6 +1,6 @@
 //! Requests and answers for ending holds and waits by force.
 
-use holdfast_core::{Fence, Intervention, Owner, Reason};
+use holdfast_core::{Fence, Intervention, OwnedHold, Owner, Reason, RenewalState};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -136,9 +136,15 @@ pub struct ForceLeft {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OwnerHolds {
     /// The first holds, by name.
-    pub holds: Vec<OwnerHold>,
+    pub holds: Vec<OwnerHoldStatus>,
     /// How many holds there are.
     pub holds_total: u64,
+    /// How many of them are still renewed.
+    #[serde(default)]
+    pub renewed_total: u64,
+    /// How many of them have missed a renewal.
+    #[serde(default)]
+    pub overdue_total: u64,
     /// The first queues in which it waits, by name.
     pub waits: Vec<OwnerWait>,
     /// How many waiters there are.
@@ -161,6 +167,41 @@ pub struct OwnerHold {
     pub owner: String,
     /// The fence of the hold.
     pub fence: u64,
+}
+
+/// One hold of an owner, and whether it is still renewed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct OwnerHoldStatus {
+    /// The lock.
+    pub name: String,
+    /// The whole label.
+    pub owner: String,
+    /// The fence of the hold.
+    pub fence: u64,
+    /// `renewed`, `overdue`, `not_due` before its first renewal, or `unknown` if no renewal is expected.
+    #[serde(default)]
+    pub renewal: String,
+    /// The time since its last renewal; null unless it is `renewed`.
+    pub renewed_ms_ago: Option<u64>,
+}
+
+impl From<&OwnedHold> for OwnerHoldStatus {
+    fn from(hold: &OwnedHold) -> Self {
+        let (renewal, renewed_ms_ago) = match hold.renewal {
+            RenewalState::Renewed { ago_ms } => ("renewed", Some(ago_ms)),
+            RenewalState::NotDue => ("not_due", None),
+            RenewalState::Overdue => ("overdue", None),
+            RenewalState::Unknown => ("unknown", None),
+        };
+        Self {
+            name: hold.lock.to_string(),
+            owner: hold.owner.to_string(),
+            fence: hold.fence.0,
+            renewal: renewal.into(),
+            renewed_ms_ago,
+        }
+    }
 }
 
 /// One queue in which an owner waits.

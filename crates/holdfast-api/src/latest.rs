@@ -17,7 +17,7 @@ pub use crate::election::{
 pub use crate::fields::{Once, parse_lock_name};
 pub use crate::force::{
     ForceEndSessionRequest, ForceLeaveRequest, ForceLeft, ForceReleaseAllRequest, ForceReleaseRequest,
-    ForceReleased, OwnerHold, OwnerHolds, OwnerReleased, OwnerWait,
+    ForceReleased, OwnerHold, OwnerHoldStatus, OwnerHolds, OwnerReleased, OwnerWait,
 };
 pub use crate::inspect::{AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck};
 pub use crate::limits::{

@@ -130,6 +130,10 @@ pub struct PastHolds {
     /// Give this as `before` to get the next page; null if nothing older is known.
     #[schema(required)]
     pub next: Option<u64>,
+    /// If no ending of the lock is known: how far back the node has looked, in RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub searched_since: Option<String>,
 }
 
 /// A run that was completed.

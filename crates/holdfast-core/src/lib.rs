@@ -50,6 +50,7 @@ pub use sessions::registry::FORCED_REPORTED_MAX;
 pub use table::{Arrival, LockTable};
 pub use time::hold_options::{HoldOptions, HoldOptionsError};
 pub use time::units::{ClusterTime, RangeError, Ttl, Wait};
+pub use time::wall_clock::WallClock;
 pub use transactions::upstream;
 pub use values::access::{AccessPolicy, AccessText};
 pub use values::caller::{Caller, CallerName, Quota, QuotaKind, Usage};
@@ -73,7 +74,7 @@ pub use views::locks::{DoneView, HolderView, LockPage, LockView, WAITERS_LISTED_
 pub use views::options::OptionsView;
 pub use views::progress::Progress;
 pub use views::redis_waiters::{RedisWaiter, RedisWaiters, WaitMethod};
-pub use views::scan::{Attempts, LockScan};
+pub use views::scan::{Attempts, LockScan, OwnedHold, RenewalState};
 pub use views::sessions::{SessionDetail, SessionPage, SessionView};
 pub use views::survey::{Survey, SurveyPage, SurveyQuery, Totals};
 pub use views::timeline::{LossRow, Losses, RANKED_MAX, Timeline};

@@ -209,6 +209,11 @@ impl LockTable {
         self.cluster.wall_clock.at(at)
     }
 
+    /// A copy of what [`Self::wall_clock`] computes its times from.
+    pub fn wall_clock_samples(&self) -> WallClock {
+        self.cluster.wall_clock.clone()
+    }
+
     /// Whether this grant is in force.
     pub fn is_held_by(&self, lock: &LockName, fence: Fence) -> bool {
         self.locks.get(lock).is_some_and(|lock| lock.holders.iter().any(|hold| hold.fence == fence))

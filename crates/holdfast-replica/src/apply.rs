@@ -2,13 +2,12 @@
 
 pub(crate) mod claims;
 pub(crate) mod effects;
-pub(crate) mod history_store;
+pub(crate) mod history_recorder;
 pub(crate) mod key_feed;
 pub(crate) mod lock_counters;
 pub(crate) mod metric_prefixes;
 pub(crate) mod waiters;
 
-pub use history_store::PastHold;
 pub use key_feed::{KeyFeed, KeyListener};
 pub use lock_counters::PrefixMetrics;
 pub use metric_prefixes::{MetricPrefixes, OTHER, PREFIX_LEN_MAX, PREFIXES_MAX};

@@ -26,10 +26,11 @@ pub use acquire::{Delivery, Started, Waiting};
 pub use calls::{Attempt, Consistency, ManyAttempt, WaitOutcome};
 pub use cluster_status::{ClusterHealth, ClusterStatus, HealthStatus, Member, Role};
 pub use components::{COMMIT_TIME_MIN, PeerMessageHandler};
-pub use history::LockHistory;
 pub use keys::call::{KeyCall, TransactFailure};
 pub use keys::upstream::PAUSE_TIMEOUT;
 pub use readiness::{Check, CheckKind, Warning};
 pub use replica::Replica;
 pub use status::NodeStatus;
 pub use watch::{EventStream, WatchUpdate};
+
+pub use crate::storage::history::{LockHistory, PastHold, RecentEvents};

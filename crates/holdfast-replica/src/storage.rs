@@ -1,9 +1,10 @@
-//! The data directory: disk, log, snapshot files, identity, node store and backup files.
+//! The data directory: disk, log, snapshot files, identity, node store, history and backup files.
 
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod backup;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub mod disk;
+pub(crate) mod history;
 pub mod identity;
 pub mod lineage;
 pub mod log;

@@ -177,7 +177,7 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::ForceLeave(args) => force::force_leave(args).map(done),
         Command::History(args) => inspect::history(args).map(done),
         Command::Why(args) => inspect::why(args).map(done),
-        Command::Get(args) => inspect::get(args).map(done),
+        Command::Get(args) => inspect::get(args, matches.subcommand_matches("get")).map(done),
         Command::Limit(args) => force::limit(args).map(done),
         Command::List(args) => list::run(&args).map(done),
         Command::Session(command) => session::run(command).map(done),

@@ -6,6 +6,8 @@ use holdfast_core::EVENTS_KEPT;
 use holdfast_tests::{Answer, Attempt, Cluster, PATIENCE, eventually};
 use serde_json::{Value, json};
 
+use crate::observability::overview::typed;
+
 async fn post(cluster: &Cluster, node: u64, path: &str, body: Value) -> Answer {
     cluster.client(node).post(path, &body, Duration::ZERO).await.unwrap()
 }
@@ -185,6 +187,10 @@ async fn lock_history_outlives_the_event_log_and_a_restart() {
     cluster.node(2).ready(PATIENCE).await;
     let owners: Vec<_> = told(2).await.iter().map(|ending| ending["owner"].clone()).collect();
     assert_eq!(owners, ["worker-2", "worker-1", "worker-0"]);
+    let never = cluster.client(2).get("/v1/locks/never/history").await.unwrap().ok().body;
+    let since = never["searched_since"].as_str().unwrap();
+    let text = typed(cluster.client(2).url(), "history never").await.ok();
+    assert!(text.contains(&format!("has looked back to {since}")), "{text}");
     let page = cluster.client(2).get(&format!("/v1/locks/old/history?limit=1&before={}", fences[2])).await;
     let page = page.unwrap().ok().body;
     assert_eq!((&page["endings"][0]["fence"], &page["next"]), (&json!(fences[1]), &json!(fences[1])));

@@ -11,7 +11,7 @@ const SAMPLES_MAX: usize = 64;
 
 /// Samples of the leaders' wall clocks, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct WallClock(Vec<(ClusterTime, u64)>);
+pub struct WallClock(Vec<(ClusterTime, u64)>);
 
 impl WallClock {
     /// Records a leader's wall clock, in milliseconds since 1970.
@@ -27,7 +27,7 @@ impl WallClock {
     }
 
     /// The wall clock time of `at`, in milliseconds since 1970; none without a sample.
-    pub(crate) fn at(&self, at: ClusterTime) -> Option<u64> {
+    pub fn at(&self, at: ClusterTime) -> Option<u64> {
         let (noted, unix_ms) = *self.0.iter().rev().find(|(noted, _)| *noted <= at).or(self.0.first())?;
         Some((unix_ms + at.0).saturating_sub(noted.0))
     }

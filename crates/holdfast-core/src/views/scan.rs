@@ -10,6 +10,7 @@ use crate::activity::by_lock::Tally;
 use crate::activity::recent::{Activity, Lost, Refused};
 use crate::events::history::EventHistory;
 use crate::keys::space::{Entries, TakeView, Takes};
+use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::presence::Nodes;
 use crate::locks::waiter::Waiter;
@@ -80,11 +81,23 @@ pub(super) enum Renewal {
     Never,
     /// As Holdfast's clients do.
     AfterOneThird,
+    /// The same, but a maximum hold may cut the lease short, so a short rest does not show a missed renewal.
+    UntilMaxHold,
     /// The latest that Redis libraries do it, if they renew at all.
     AfterTwoThirds,
 }
 
 impl Renewal {
+    fn of_hold(hold: &Hold) -> Self {
+        if hold.is_releasing() {
+            Self::Never
+        } else if hold.options().is_some_and(|options| options.max_hold_ms().is_some()) {
+            Self::UntilMaxHold
+        } else {
+            Self::AfterOneThird
+        }
+    }
+
     /// Most Redis clients never renew. Only one that has done so is expected to go on.
     fn of_take(take: &TakeView<'_>) -> Self {
         let first_deadline = take.granted_at.after(take.ttl.ms() + FIRST_TTL_WITHIN_MS);
@@ -95,22 +108,55 @@ impl Renewal {
     /// The renewal is overdue once less than this is left of the lease.
     pub(super) fn overdue_below_ms(self, ttl: Ttl) -> u64 {
         match self {
-            Self::Never => 0,
+            Self::Never | Self::UntilMaxHold => 0,
             Self::AfterOneThird => ttl.ms() / 2,
             Self::AfterTwoThirds => ttl.ms() / 4,
         }
     }
 }
 
+/// What a lease shows about whether its holder lives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RenewalState {
+    /// It was renewed, and the next renewal is not overdue.
+    Renewed {
+        /// The time since the renewal.
+        ago_ms: u64,
+    },
+    /// Its first renewal is not overdue yet.
+    NotDue,
+    /// Its holder has missed a renewal.
+    Overdue,
+    /// No renewal is expected, as of most Redis clients.
+    Unknown,
+}
+
+/// One hold of an owner.
+#[derive(Debug)]
+pub struct OwnedHold {
+    /// The lock.
+    pub lock: LockName,
+    /// The whole label.
+    pub owner: Owner,
+    /// The fence of the grant.
+    pub fence: Fence,
+    /// Whether it is still renewed.
+    pub renewal: RenewalState,
+}
+
 /// The holds and waits of one owner.
 #[derive(Debug, Default)]
 pub struct Attempts {
     /// The first holds, by name.
-    pub holds: Vec<(LockName, Owner, Fence)>,
+    pub holds: Vec<OwnedHold>,
     /// The first queues in which it waits, by name, once for each label.
     pub waits: Vec<(LockName, Owner)>,
     /// How many holds there are.
     pub holds_total: u64,
+    /// How many of them are still renewed.
+    pub renewed_total: u64,
+    /// How many of them have missed a renewal.
+    pub overdue_total: u64,
     /// How many waiters there are.
     pub waits_total: u64,
     /// The highest fence of all those holds.
@@ -154,11 +200,7 @@ impl<'a> Entry<'a> {
             fence: hold.fence,
             granted_at: hold.granted_at,
             lease: Some(hold.lease),
-            renewal: match hold.is_releasing() || hold.options().is_some_and(|it| it.max_hold_ms().is_some())
-            {
-                true => Renewal::Never,
-                false => Renewal::AfterOneThird,
-            },
+            renewal: Renewal::of_hold(hold),
         });
         holds.chain(take)
     }
@@ -230,9 +272,17 @@ impl LockScan {
                 let take = entry.take.and_then(|take| self.keys.get(take.key)?.take.as_ref());
                 found.takers.extend(take.map(|take| take.connection));
                 found.highest_fence = found.highest_fence.max(Some(hold.fence));
-                found
-                    .holds
-                    .extend((found.holds.len() < limit).then(|| (name(), hold.owner.clone(), hold.fence)));
+                let renewal = self.renewal_state(&hold);
+                found.renewed_total += u64::from(matches!(renewal, RenewalState::Renewed { .. }));
+                found.overdue_total += u64::from(renewal == RenewalState::Overdue);
+                if found.holds.len() < limit {
+                    found.holds.push(OwnedHold {
+                        lock: name(),
+                        owner: hold.owner.clone(),
+                        fence: hold.fence,
+                        renewal,
+                    });
+                }
             }
             let mut owners: Vec<_> = waits.collect();
             found.waits_total += owners.len() as u64;
@@ -242,6 +292,20 @@ impl LockScan {
             found.waits.extend(owners.into_iter().take(room).map(|owner| (name(), owner.clone())));
         }
         found
+    }
+
+    fn renewal_state(&self, holder: &Holder<'_>) -> RenewalState {
+        let Some(span) = self.span(holder) else { return RenewalState::Unknown };
+        let left_ms = span.left_ms(self.now);
+        let ago_ms = span.ttl.ms().saturating_sub(left_ms);
+        let is_late = |renewal: Renewal| left_ms < renewal.overdue_below_ms(span.ttl);
+        match holder.renewal {
+            Renewal::Never => RenewalState::Unknown,
+            Renewal::UntilMaxHold if is_late(Renewal::AfterOneThird) => RenewalState::Unknown,
+            renewal if is_late(renewal) => RenewalState::Overdue,
+            _ if ago_ms < self.now.since(holder.granted_at) => RenewalState::Renewed { ago_ms },
+            _ => RenewalState::NotDue,
+        }
     }
 
     /// The names after `after` that have a record or counts and pass the filter, in order.

@@ -2,11 +2,11 @@
 
 use holdfast_core::{
     ClusterTime, ClusterVersion, Criteria, EVENTS_KEPT, Fence, Filter, HOUR_MS, LOCKS_COUNTED_MAX, LockName,
-    LockRow, LockTable, MINUTE_MS, NameRange, Op, Order, Owner, RefusalReport, SnapshotReader, Survey,
-    SurveyPage, SurveyQuery, covers_owner, host_of,
+    LockRow, LockTable, MINUTE_MS, NameRange, Op, Order, Owner, RefusalReport, RenewalState, SnapshotReader,
+    Survey, SurveyPage, SurveyQuery, covers_owner, host_of,
 };
 
-use crate::action::{ALICE, BOB, CAROL, acquire, release};
+use crate::action::{ALICE, BOB, CAROL, acquire, release, renew};
 use crate::many_action::acquire_many;
 use crate::story::Story;
 
@@ -288,4 +288,27 @@ fn the_attempts_of_an_owner_leave_out_newer_holds_and_locks_that_are_not_allowed
     let found = scan.attempts(&of_host, fences[2], &[NameRange::Prefix("a/".into())], 1);
     assert_eq!((found.holds.len(), found.holds_total, found.waits_total, found.skipped), (1, 2, 1, 1));
     assert_eq!(scan.attempts(&of_host, Fence::MAX, &[NameRange::ALL], 1).highest_fence, Some(fences[3]));
+}
+
+#[test]
+fn the_holds_of_a_host_show_which_of_its_processes_still_renew() {
+    let mut story = Story::at_version_3();
+    let hold = |name| acquire(ALICE, name).owner(&format!("host:{name}")).ttl_ms(9_000);
+    for action in [hold("1"), hold("2"), hold("3").max_hold_ms(60_000), hold("4").max_hold_ms(9_000)] {
+        story.grants(0, action);
+    }
+    for name in ["2", "3", "4"] {
+        story.renews(4_000, renew(ALICE, name));
+    }
+    story.grants(4_000, hold("5"));
+    let of_host = query("", Criteria { owner: Owner::new("host").ok(), ..Criteria::default() }).filter;
+    let found =
+        |limit| story.table.scan(ClusterTime(5_000)).attempts(&of_host, Fence::MAX, &[NameRange::ALL], limit);
+    let states: Vec<_> = found(9).holds.iter().map(|hold| hold.renewal).collect();
+    let renewed = RenewalState::Renewed { ago_ms: 1_000 };
+    assert_eq!(
+        states,
+        [RenewalState::Overdue, renewed, renewed, RenewalState::Unknown, RenewalState::NotDue]
+    );
+    assert_eq!((found(1).renewed_total, found(1).overdue_total), (2, 1));
 }

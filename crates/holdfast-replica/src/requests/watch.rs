@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::{ClusterTime, Event, EventHistory, LockName, Wait};
+use holdfast_core::{Event, EventHistory, LockName, Wait};
 
 use crate::propose::error::Unanswered;
 use crate::requests::components::Components;
@@ -104,11 +104,6 @@ impl<R: Runtime> Replica<R> {
         };
         let _step = request_timing::step::<R>(StepKind::EventWait);
         R::timeout(Duration::from_millis(wait.ms()), Box::pin(happened)).await.unwrap_or(Ok(()))
-    }
-
-    /// Converts cluster time to Unix milliseconds. For display only.
-    pub fn wall_clock(&self, at: ClusterTime) -> Option<u64> {
-        self.0.consensus.machine.read(|state| state.table.wall_clock(at))
     }
 }
 

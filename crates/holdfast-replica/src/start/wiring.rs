@@ -9,7 +9,7 @@ use tokio::sync::{Semaphore, broadcast, mpsc};
 
 use crate::apply::claims::Claims;
 use crate::apply::effects::Effects;
-use crate::apply::history_store;
+use crate::apply::history_recorder;
 use crate::apply::lock_counters::LockCounters;
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::apply::waiters::Waiters;
@@ -50,6 +50,7 @@ use crate::runtime::tasks::Tasks;
 use crate::runtime::watch::Watched;
 use crate::start::open::{OpenError, OpenFolder, damaged};
 use crate::storage::disk::DiskStats;
+use crate::storage::history::HistoryStore;
 use crate::storage::space::Space;
 use crate::storage::stores::Storage;
 
@@ -188,6 +189,7 @@ async fn assemble<R: Runtime>(
         disk: disk.clone(),
         log: log.clone(),
         node_store: node_store.clone(),
+        history: Arc::new(HistoryStore::new(node_store.clone())),
         lineage: lineage.clone(),
         log_disk_stats: parts.log_disk_stats.clone(),
         space: Space::of(disk).await,
@@ -340,7 +342,7 @@ fn start_tasks<R: Runtime>(
     tasks.start("upstream", upstream::clean_up(Arc::downgrade(components)));
     tasks.start("epoch", wall_clocks::follow(Arc::downgrade(components)));
     tasks.start("wall clock", clock.clone().publish_wall_clock());
-    let task = history_store::record(consensus.machine.clone(), storage.clone(), node.wall_clock);
+    let task = history_recorder::run(consensus.machine.clone(), storage.clone(), node.wall_clock);
     tasks.start_finite("history", task);
     tasks.start_graceful("housekeeping", components.housekeeper.clone().run(tasks.closing()));
     tasks.start("preferred leader", components.transfer.clone().follow_priorities());

@@ -11,6 +11,8 @@ mod memory;
 mod sled_store;
 mod worker;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -32,17 +34,8 @@ pub struct SnapshotEntry {
     pub created_ms: u64,
 }
 
-/// The maximum size of a history block.
-pub const BLOCK_LEN_MAX: usize = 4 << 10;
-
-/// The range of stored history blocks. Each is keyed by its last sequence number.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct HistoryExtent {
-    /// The number of blocks.
-    pub blocks: u64,
-    /// The newest key, or 0.
-    pub last: u64,
-}
+/// New history blocks by their numbers. `None` removes a block.
+pub type HistoryChanges = BTreeMap<u64, Option<Bytes>>;
 
 /// The store's health.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,16 +58,12 @@ pub trait NodeStore: Send + Sync + 'static {
     fn add_snapshot(&self, entry: SnapshotEntry);
     /// Forgets a snapshot.
     fn remove_snapshot(&self, file: &str);
-    /// Appends history blocks of at most [`BLOCK_LEN_MAX`] bytes each.
-    fn append_history(&self, blocks: Vec<(u64, Bytes)>);
-    /// Removes this many of the oldest history blocks.
-    fn trim_history(&self, blocks: u64);
-    /// The newest history block before `number`. May block on the disk.
-    fn history_before(&self, number: u64) -> Option<(u64, Bytes)>;
-    /// The oldest history block. May block on the disk.
-    fn oldest_history(&self) -> Option<(u64, Bytes)>;
-    /// The range of stored history blocks. Each is keyed by its last sequence number.
-    fn history_extent(&self) -> HistoryExtent;
+    /// Changes history blocks. After a crash, the store has all of the changes or none.
+    fn write_history(&self, changes: HistoryChanges);
+    /// A history block. May block on the disk.
+    fn history_block(&self, number: u64) -> Option<Bytes>;
+    /// The numbers of all history blocks. May block on the disk.
+    fn history_blocks(&self) -> BTreeSet<u64>;
     /// The store's health.
     fn health(&self) -> NodeStoreHealth;
     /// Blocks until all updates are written. Later updates are not written.

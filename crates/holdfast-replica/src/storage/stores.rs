@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::runtime::env::Disk;
 use crate::runtime::watch::Watched;
 use crate::storage::disk::DiskStats;
+use crate::storage::history::HistoryStore;
 use crate::storage::lineage::Lineage;
 use crate::storage::log::Log;
 use crate::storage::node_store::NodeStore;
@@ -16,6 +17,7 @@ pub(crate) struct Storage {
     pub(crate) log: Log,
     pub(crate) log_disk_stats: Arc<DiskStats>,
     pub(crate) node_store: Arc<dyn NodeStore>,
+    pub(crate) history: Arc<HistoryStore>,
     pub(crate) lineage: Watched<Lineage>,
     pub(crate) space: Space,
 }

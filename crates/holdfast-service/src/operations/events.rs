@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use holdfast_api::latest::{ClusterEvent, EventReset, LockEvent, PastHold, PastHolds, SLOTS_LISTED_MAX};
-use holdfast_core::{ClusterTime, Event, EventKind, Fence, LockName};
-use holdfast_replica::requests::{Consistency, WatchUpdate};
+use holdfast_core::{ClusterTime, Event, EventKind, Fence, LockName, LockTable, WallClock};
+use holdfast_replica::requests::{Consistency, RecentEvents, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -60,7 +60,7 @@ impl Service {
             let events = if matches!(selection, Selection::Name(_)) { events.exact() } else { events };
             let seq = events.seq();
             let begun = match include.age {
-                true => Some(self.replica.read(Consistency::Linearizable, |_, now| now).await?),
+                true => Some(self.replica.read(Consistency::Linearizable, StreamStart::of).await?),
                 false => None,
             };
             let updates = match include.cluster {
@@ -100,33 +100,62 @@ impl Service {
         consistency: Consistency,
     ) -> ServiceResult<PastHolds> {
         self.run(context, Operation::GetHistory, Scope::Lock(lock), || async move {
-            let history = self.replica.history(lock.clone(), consistency).await?;
-            let mut holds = self.read_disk(move || history.page(before, limit + 1)).await?;
+            let recent = self.replica.read(consistency, |table, _| RecentEvents::of(table)).await?;
+            let history = self.replica.history(lock.clone(), recent);
+            let search = move || {
+                let holds = history.page(before, limit + 1);
+                let is_unknown = holds.is_empty() && before.is_none();
+                (holds, is_unknown.then(|| history.searched_since_ms()).flatten())
+            };
+            let (mut holds, since_ms) = self.read_disk(search).await?;
             let has_more = holds.len() > limit;
             holds.truncate(limit);
             let next = holds.last().filter(|_| has_more).map(|last| last.fence.0);
             let endings = holds.into_iter().map(past_hold).collect();
-            Ok(PastHolds { name: lock.to_string(), endings, next })
+            Ok(PastHolds {
+                name: lock.to_string(),
+                endings,
+                next,
+                searched_since: since_ms.and_then(rfc_3339),
+            })
         })
         .await
     }
 }
 
-/// With `begun`, the time at which the stream began, the events have their age.
-fn updates(events: NodeEventStream, begun: Option<ClusterTime>) -> impl Stream<Item = Update> {
+/// The moment at which a stream began.
+struct StreamStart {
+    now: ClusterTime,
+    wall_clock: WallClock,
+}
+
+impl StreamStart {
+    fn of(table: &LockTable, now: ClusterTime) -> Self {
+        Self { now, wall_clock: table.wall_clock_samples() }
+    }
+
+    /// Cluster time stands still without a leader, so only the wall clock knows how long an outage was.
+    fn age_ms(&self, at: ClusterTime) -> u64 {
+        let times = self.wall_clock.at(self.now).zip(self.wall_clock.at(at));
+        times.map_or(0, |(now, then)| now.saturating_sub(then)).max(self.now.since(at))
+    }
+}
+
+/// With `begun`, the events have their age.
+fn updates(events: NodeEventStream, begun: Option<StreamStart>) -> impl Stream<Item = Update> {
     let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    stream::unfold((events, heartbeat), move |(mut events, mut heartbeat)| async move {
+    stream::unfold((events, heartbeat, begun), |(mut events, mut heartbeat, begun)| async move {
         let update = tokio::select! {
             biased;
             _ = heartbeat.tick() => events.check().await.ok().map(|()| Update::Position(events.seq()))?,
-            update = events.next() => converted(update.ok()?, begun),
+            update = events.next() => converted(update.ok()?, begun.as_ref()),
         };
-        Some((update, (events, heartbeat)))
+        Some((update, (events, heartbeat, begun)))
     })
 }
 
-fn converted(update: WatchUpdate, begun: Option<ClusterTime>) -> Update {
+fn converted(update: WatchUpdate, begun: Option<&StreamStart>) -> Update {
     match update {
         WatchUpdate::Events { events, .. } => {
             Update::Events(events.iter().map(|event| lock_event(event, begun)).collect())
@@ -137,7 +166,7 @@ fn converted(update: WatchUpdate, begun: Option<ClusterTime>) -> Update {
     }
 }
 
-fn lock_event(event: &Event, begun: Option<ClusterTime>) -> LockEvent {
+fn lock_event(event: &Event, begun: Option<&StreamStart>) -> LockEvent {
     let (ttl_ms, held_ms, metadata) = match &event.what {
         EventKind::Acquired { ttl, metadata, .. } => (Some(ttl.ms()), None, Some(metadata)),
         EventKind::Ended { held_ms, .. } => (None, Some(*held_ms), None),
@@ -147,7 +176,7 @@ fn lock_event(event: &Event, begun: Option<ClusterTime>) -> LockEvent {
     LockEvent {
         event: event.kind().into(),
         seq: event.seq,
-        age_ms: begun.map(|begun| begun.since(event.at)),
+        age_ms: begun.map(|begun| begun.age_ms(event.at)),
         name: event.lock.as_str().into(),
         owner: event.owner.as_str().into(),
         caller: event.owner.caller().map(Into::into),
@@ -165,7 +194,7 @@ fn lock_event(event: &Event, begun: Option<ClusterTime>) -> LockEvent {
     }
 }
 
-fn past_hold(hold: holdfast_replica::apply::PastHold) -> PastHold {
+fn past_hold(hold: holdfast_replica::requests::PastHold) -> PastHold {
     let (by, reason) = hold.by.map(|by| (by.by.to_string(), by.reason.as_str().to_owned())).unzip();
     PastHold {
         fence: hold.fence.0,
@@ -179,5 +208,22 @@ fn past_hold(hold: holdfast_replica::apply::PastHold) -> PastHold {
         by,
         reason,
         at: hold.unix_ms.and_then(rfc_3339),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_core::{Batch, Op};
+
+    use super::*;
+
+    #[test]
+    fn the_age_of_an_event_includes_an_outage() {
+        let mut table = LockTable::default();
+        for (now, unix_ms) in [(0, 1_000_000), (2_000, 1_062_000)] {
+            table.apply(&Batch { now: ClusterTime(now), ops: vec![Op::RecordWallClock { unix_ms }] });
+        }
+        let start = StreamStart::of(&table, ClusterTime(3_000));
+        assert_eq!([1_000, 2_500, 4_000].map(|at| start.age_ms(ClusterTime(at))), [62_000, 500, 0]);
     }
 }

@@ -4,7 +4,7 @@ use holdfast_access::{Need, Right};
 use holdfast_api::latest::{FenceCheck, Lock, Why};
 use holdfast_core::keys::{DATABASES, Key, TakeView};
 use holdfast_core::{Demand, Fence, LockName, LockTable, LockView, PlainKey, Share, Wait};
-use holdfast_replica::requests::Consistency;
+use holdfast_replica::requests::{Consistency, RecentEvents};
 
 use super::answers;
 use crate::context::RequestContext;
@@ -63,15 +63,15 @@ impl Service {
     ) -> ServiceResult<FenceCheck> {
         self.run(context, Operation::CheckFence, Scope::Lock(lock), || async move {
             let read = |table: &LockTable, _| {
-                // An exclusive holder has the highest fence. Without one, the events or the history have it.
+                // An exclusive holder has the highest fence. Without one, an ended hold may have it.
                 let sole = table.sole_holder(lock);
-                let events = sole.is_none().then(|| table.event_history());
-                (table.is_held_by(lock, fence), sole, table.highest_of_holders(lock), events)
+                let recent = sole.is_none().then(|| RecentEvents::of(table));
+                (table.is_held_by(lock, fence), sole, table.highest_of_holders(lock), recent)
             };
-            let (current, sole, held, events) = self.replica.read(Consistency::Linearizable, read).await?;
-            let mut highest = sole.or_else(|| events?.highest_fence(lock));
-            if highest.is_none() {
-                let history = self.replica.history(lock.clone(), Consistency::Linearizable).await?;
+            let (current, sole, held, recent) = self.replica.read(Consistency::Linearizable, read).await?;
+            let mut highest = sole;
+            if let Some(recent) = recent {
+                let history = self.replica.history(lock.clone(), recent);
                 highest = self.read_disk(move || history.highest_fence()).await?.max(held);
             }
             let highest = highest.map_or(0, |fence| fence.0);

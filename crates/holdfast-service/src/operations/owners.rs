@@ -5,11 +5,12 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use holdfast_access::{Need, Right};
 use holdfast_api::latest::{
-    ErrorCode, OwnerHold, OwnerHolds, OwnerReleased, OwnerWait, SessionEnded, parse_session_id,
+    ErrorCode, OwnerHoldStatus, OwnerHolds, OwnerReleased, OwnerWait, SessionEnded, parse_session_id,
 };
 use holdfast_core::command::{ForceEndSession, ForceLeave, ForceRelease};
 use holdfast_core::{
-    Attempts, Criteria, Fence, Filter, Intervention, LockName, LockTable, Owner, Rejection, SessionDetail,
+    Attempts, Criteria, Fence, Filter, Intervention, LockName, LockTable, OwnedHold, Owner, Rejection,
+    SessionDetail,
 };
 use holdfast_replica::requests::{CallFailure, Consistency};
 use tokio::time::Instant;
@@ -46,18 +47,15 @@ impl Service {
                 true => None,
                 false => Some(self.redis_clients.connections_of(&self.replica, owner.as_str()).await),
             };
-            let hold = |(lock, owner, fence): &(LockName, Owner, Fence)| OwnerHold {
-                name: lock.to_string(),
-                owner: owner.to_string(),
-                fence: fence.0,
-            };
             let wait = |(lock, owner): &(LockName, Owner)| OwnerWait {
                 name: lock.to_string(),
                 owner: owner.to_string(),
             };
             Ok(OwnerHolds {
-                holds: found.holds.iter().map(hold).collect(),
+                holds: found.holds.iter().map(OwnerHoldStatus::from).collect(),
                 holds_total: found.holds_total,
+                renewed_total: found.renewed_total,
+                overdue_total: found.overdue_total,
                 waits: found.waits.iter().map(wait).collect(),
                 waits_total: found.waits_total,
                 redis_takers: found.takers.len() as u64,
@@ -144,11 +142,11 @@ impl Service {
         for step in found.holds.chunks(STEP_LEN) {
             // A command for a hold that is over searches the events, which is slow.
             let still_held = |table: &LockTable, _| {
-                step.iter().filter(|(lock, _, fence)| table.is_held_by(lock, *fence)).collect::<Vec<_>>()
+                step.iter().filter(|hold| table.is_held_by(&hold.lock, hold.fence)).collect::<Vec<_>>()
             };
             let held = self.replica.read(Consistency::Stale, still_held).await?;
             let mut calls = Vec::new();
-            for (lock, _, fence) in held {
+            for OwnedHold { lock, fence, .. } in held {
                 let command = ForceRelease { lock: lock.clone(), fence: *fence, by: by.clone() };
                 calls.push(unless_over(self.replica.propose(command)));
             }

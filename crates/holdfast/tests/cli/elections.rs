@@ -115,6 +115,17 @@ async fn get_waits_for_a_change_if_the_flag_says_so() {
     assert_eq!(polls(), 0);
     assert_eq!(ran(&fake, &["get", "db", "--wait", "5s"]).await.1, "election  db\nleader    nobody\n");
     assert_eq!(polls(), 1);
+    for get in ["get db", "election get db"] {
+        for (flags, status, waits) in
+            [("", 0, 0), ("--stale", 0, 0), ("--since 2", 0, 1), ("--stale --wait 1s", 64, 0)]
+        {
+            let before = polls();
+            let mut command = holdfast(&fake.url());
+            command.args(format!("{get} {flags}").split_whitespace()).env("HOLDFAST_WAIT", "8s");
+            assert_eq!(run(command).await.status.code(), Some(status), "{get} {flags}");
+            assert_eq!(polls() - before, waits, "{get} {flags}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -1,12 +1,12 @@
 //! A node's store in memory, for simulations and tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
 use bytes::Bytes;
 
 use super::catalog::Catalog;
-use super::{HighWaterMark, HistoryExtent, NodeStore, NodeStoreHealth, SnapshotEntry};
+use super::{HighWaterMark, HistoryChanges, NodeStore, NodeStoreHealth, SnapshotEntry};
 
 /// Pass the same store to a restarted node to keep its content.
 #[derive(Default)]
@@ -51,28 +51,22 @@ impl NodeStore for MemoryNodeStore {
         self.catalog().remove_snapshot(file);
     }
 
-    fn append_history(&self, blocks: Vec<(u64, Bytes)>) {
-        self.history().extend(blocks);
-    }
-
-    fn trim_history(&self, blocks: u64) {
-        (0..blocks).for_each(|_| drop(self.history().pop_first()));
-    }
-
-    fn history_before(&self, number: u64) -> Option<(u64, Bytes)> {
-        self.history().range(..number).next_back().map(|(number, block)| (*number, block.clone()))
-    }
-
-    fn oldest_history(&self) -> Option<(u64, Bytes)> {
-        self.history().first_key_value().map(|(number, block)| (*number, block.clone()))
-    }
-
-    fn history_extent(&self) -> HistoryExtent {
-        let history = self.history();
-        HistoryExtent {
-            blocks: history.len() as u64,
-            last: history.last_key_value().map_or(0, |(number, _)| *number),
+    fn write_history(&self, changes: HistoryChanges) {
+        let mut history = self.history();
+        for (number, block) in changes {
+            match block {
+                Some(block) => history.insert(number, block),
+                None => history.remove(&number),
+            };
         }
+    }
+
+    fn history_block(&self, number: u64) -> Option<Bytes> {
+        self.history().get(&number).cloned()
+    }
+
+    fn history_blocks(&self) -> BTreeSet<u64> {
+        self.history().keys().copied().collect()
     }
 
     fn health(&self) -> NodeStoreHealth {

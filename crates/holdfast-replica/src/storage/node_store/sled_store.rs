@@ -1,6 +1,6 @@
 //! A node's store on sled.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -12,8 +12,8 @@ use bytes::Bytes;
 
 use super::catalog::Catalog;
 use super::mark_file::MarkFile;
-use super::worker::{FOLDER, Worker, guarded};
-use super::{HighWaterMark, HistoryExtent, NodeStore, NodeStoreHealth, SnapshotEntry};
+use super::worker::{FOLDER, Failure, Worker, guarded};
+use super::{HighWaterMark, HistoryChanges, NodeStore, NodeStoreHealth, SnapshotEntry};
 use crate::storage::disk::owner::give_all_to_owner_of;
 
 /// After this time the node starts without the store.
@@ -47,24 +47,19 @@ pub(super) struct State {
     /// The store is being closed: write once more and end.
     pub(super) closing: bool,
     pub(super) health: NodeStoreHealth,
-    /// History blocks that are not written yet.
-    pub(super) new_history: BTreeMap<u64, Bytes>,
-    /// The number of oldest blocks to remove.
-    pub(super) stale_blocks: u64,
-    /// Includes unwritten blocks.
-    pub(super) history: HistoryExtent,
+    /// Changes of the history that are not written yet.
+    pub(super) history: HistoryChanges,
 }
 
 #[derive(Default)]
 pub(super) struct Work {
     pub(super) catalog: Option<Catalog>,
-    pub(super) new_history: BTreeMap<u64, Bytes>,
-    pub(super) stale_blocks: u64,
+    pub(super) history: HistoryChanges,
 }
 
 impl State {
     fn has_work(&self) -> bool {
-        self.dirty || !self.new_history.is_empty() || self.stale_blocks > 0
+        self.dirty || !self.history.is_empty()
     }
 }
 
@@ -95,6 +90,12 @@ impl SledNodeStore {
             state.closing = true;
         }
         Ok(Self { mark, folder: folder.to_owned(), shared, thread: Mutex::new((!hangs).then_some(thread)) })
+    }
+
+    /// A failure stops the store, so that a block that could not be read is not overwritten.
+    fn read_history<T>(&self, read: impl FnOnce(&sled::Tree) -> sled::Result<T>) -> Option<T> {
+        let history = self.shared.history.get()?;
+        guarded(|| read(history)).inspect_err(|failure| self.shared.stop(failure)).ok()
     }
 
     fn update(&self, change: impl FnOnce(&mut Catalog)) {
@@ -136,42 +137,28 @@ impl NodeStore for SledNodeStore {
         self.update(|catalog| catalog.remove_snapshot(file));
     }
 
-    fn append_history(&self, blocks: Vec<(u64, Bytes)>) {
+    fn write_history(&self, changes: HistoryChanges) {
         let mut state = self.shared.state();
-        if state.health.stopped {
-            return; // The worker has exited.
+        if !state.health.stopped {
+            state.history.extend(changes);
+            self.shared.changed.notify_one();
         }
-        state.history.blocks += blocks.len() as u64;
-        state.history.last = blocks.last().map_or(state.history.last, |(number, _)| *number);
-        state.new_history.extend(blocks);
-        self.shared.changed.notify_one();
     }
 
-    fn trim_history(&self, blocks: u64) {
-        let mut state = self.shared.state();
-        state.history.blocks = state.history.blocks.saturating_sub(blocks);
-        state.stale_blocks += blocks;
-        self.shared.changed.notify_one();
-    }
-
-    fn history_before(&self, number: u64) -> Option<(u64, Bytes)> {
-        let unwritten = |state: &State| {
-            state.new_history.range(..number).next_back().map(|(number, block)| (*number, block.clone()))
-        };
-        unwritten(&self.shared.state()).or_else(|| {
-            let history = self.shared.history.get()?;
-            let found = guarded(|| history.range(..number.to_be_bytes()).next_back().transpose());
-            found.ok().flatten().and_then(named)
+    fn history_block(&self, number: u64) -> Option<Bytes> {
+        let unwritten = self.shared.state().history.get(&number).cloned();
+        unwritten.unwrap_or_else(|| {
+            let block = self.read_history(|history| history.get(number.to_be_bytes()))??;
+            Some(Bytes::copy_from_slice(&block))
         })
     }
 
-    fn oldest_history(&self) -> Option<(u64, Bytes)> {
-        let history = self.shared.history.get()?;
-        guarded(|| history.first()).ok().flatten().and_then(named)
-    }
-
-    fn history_extent(&self) -> HistoryExtent {
-        self.shared.state().history
+    fn history_blocks(&self) -> BTreeSet<u64> {
+        let unwritten = self.shared.state().history.clone();
+        let keys: Vec<_> = self.read_history(|history| history.iter().keys().collect()).unwrap_or_default();
+        let written = keys.iter().filter_map(|key| Some(u64::from_be_bytes(key.as_ref().try_into().ok()?)));
+        let is_removed = |number: &u64| unwritten.get(number) == Some(&None);
+        written.chain(unwritten.keys().copied()).filter(|number| !is_removed(number)).collect()
     }
 
     fn health(&self) -> NodeStoreHealth {
@@ -191,12 +178,6 @@ impl NodeStore for SledNodeStore {
             }
         }
     }
-}
-
-/// Decodes a history block's key and value.
-fn named((key, block): (sled::IVec, sled::IVec)) -> Option<(u64, Bytes)> {
-    let number = u64::from_be_bytes(key.as_ref().try_into().ok()?);
-    Some((number, Bytes::copy_from_slice(&block)))
 }
 
 impl Drop for SledNodeStore {
@@ -221,14 +202,22 @@ impl Shared {
         }
         let catalog = std::mem::take(&mut state.dirty).then(|| state.catalog.clone());
         // The blocks stay where readers find them until they are written.
-        let stale_blocks = std::mem::take(&mut state.stale_blocks);
-        Some(Work { catalog, new_history: state.new_history.clone(), stale_blocks })
+        Some(Work { catalog, history: state.history.clone() })
     }
 
-    /// Drops blocks from memory once sled has them.
-    pub(super) fn note_written(&self, blocks: &BTreeMap<u64, Bytes>) {
+    /// Drops changes from memory once sled has them, unless their block has changed again.
+    pub(super) fn note_written(&self, written: &HistoryChanges) {
+        self.state().history.retain(|number, block| written.get(number) != Some(block));
+    }
+
+    /// Takes no more history until the next start.
+    pub(super) fn stop(&self, failure: &Failure) {
         let mut state = self.state();
-        blocks.keys().for_each(|number| drop(state.new_history.remove(number)));
+        if !state.health.stopped {
+            tracing::error!(reason = %failure, "the node store failed; going on without it until the next start");
+        }
+        state.health.stopped = true;
+        state.history.clear();
     }
 
     /// Sleeps, unless the store closes.

@@ -1,6 +1,5 @@
 //! The thread that writes to sled and handles its failures.
 
-use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -9,9 +8,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-
-use super::HistoryExtent;
+use super::HistoryChanges;
 use super::catalog::{Catalog, Pairs};
 use super::sled_store::{Shared, Work};
 use crate::storage::disk::owner::create_folder;
@@ -38,7 +35,6 @@ struct Opened {
     store: sled::Db,
     catalog: Catalog,
     history: sled::Tree,
-    extent: HistoryExtent,
 }
 
 pub(super) enum Failure {
@@ -62,8 +58,8 @@ impl Worker {
         let mut state = self.shared.state();
         state.health.set_aside = count_set_aside(&self.data_folder);
         match opened {
-            Ok(Opened { store, catalog, history, extent }) => {
-                (state.catalog, state.history) = (catalog, extent);
+            Ok(Opened { store, catalog, history }) => {
+                state.catalog = catalog;
                 drop(self.shared.history.set(history));
                 Some(store)
             }
@@ -79,20 +75,20 @@ impl Worker {
     pub(super) fn work(&self, store: &sled::Db) {
         let mut stored = match guarded(|| read_all(store)) {
             Ok(stored) => stored,
-            Err(failure) => return self.stop(&failure),
+            Err(failure) => return self.shared.stop(&failure),
         };
-        while let Some(Work { catalog, new_history, stale_blocks }) = self.shared.next_work() {
+        while let Some(Work { catalog, history: changes }) = self.shared.next_work() {
             let wanted = catalog.map_or_else(|| stored.clone(), |catalog| catalog.to_pairs());
             let written = guarded(|| {
                 if let Some(history) = self.shared.history.get() {
-                    write_history(history, &new_history, stale_blocks)?;
+                    write_history(history, &changes)?;
                 }
                 self.write(store, &stored, &wanted)
             });
             if let Err(failure) = written {
-                return self.stop(&failure);
+                return self.shared.stop(&failure);
             }
-            self.shared.note_written(&new_history);
+            self.shared.note_written(&changes);
             stored = wanted;
             self.shared.pause(PAUSE);
         }
@@ -102,26 +98,25 @@ impl Worker {
         let folder = self.folder();
         create_folder(&folder).map_err(Failure::Io)?;
         remove_half_written(&folder).map_err(Failure::Io)?;
-        let (store, pairs, history, extent) = guarded(|| {
+        let (store, pairs, history) = guarded(|| {
             let config = sled::Config::new().path(&folder).cache_capacity(CACHE_BYTES).flush_every_ms(None);
             let store = open_once_unlocked(&config)?;
             let pairs = read_all(&store)?;
             let history = store.open_tree(HISTORY)?;
-            let last =
-                history.last()?.and_then(|(key, _)| Some(u64::from_be_bytes(key.as_ref().try_into().ok()?)));
-            let extent = HistoryExtent { blocks: history.len() as u64, last: last.unwrap_or(0) };
-            Ok((store, pairs, history, extent))
+            // Reading all blocks finds damage now, while the store can still be set aside.
+            history.iter().try_for_each(|block| block.map(drop))?;
+            Ok((store, pairs, history))
         })?;
         if pairs.is_empty() && !folder.join(BEGUN).exists() {
             let empty = Catalog::default();
             guarded(|| self.write(&store, &pairs, &empty.to_pairs()))?;
             File::create(folder.join(BEGUN)).map_err(Failure::Io)?;
-            return Ok(Opened { store, catalog: empty, history, extent });
+            return Ok(Opened { store, catalog: empty, history });
         }
         let catalog = Catalog::from_pairs(pairs);
         let catalog =
             catalog.ok_or_else(|| Failure::Damaged("its digest does not fit its content".to_owned()))?;
-        Ok(Opened { store, catalog, history, extent })
+        Ok(Opened { store, catalog, history })
     }
 
     /// Writes the differences as one batch. sled's own flush does not reach the medium: a sync of its file follows.
@@ -147,13 +142,6 @@ impl Worker {
             "the node store is damaged: beginning a new one. Locks are not affected; its history is lost"
         );
         fs::rename(self.folder(), to).map_err(Failure::Io)
-    }
-
-    fn stop(&self, failure: &Failure) {
-        tracing::error!(reason = %failure, "the node store failed; going on without it until the next start");
-        let mut state = self.shared.state();
-        state.health.stopped = true;
-        state.new_history.clear();
     }
 
     fn folder(&self) -> PathBuf {
@@ -188,14 +176,15 @@ fn is_locked(error: &io::Error) -> bool {
     error.to_string().starts_with("could not acquire lock")
 }
 
-fn write_history(history: &sled::Tree, new: &BTreeMap<u64, Bytes>, stale_blocks: u64) -> sled::Result<()> {
+fn write_history(history: &sled::Tree, changes: &HistoryChanges) -> sled::Result<()> {
     let mut batch = sled::Batch::default();
-    new.iter().for_each(|(number, block)| batch.insert(&number.to_be_bytes(), &block[..]));
-    history.apply_batch(batch)?;
-    for _ in 0..stale_blocks {
-        history.pop_min()?;
+    for (number, block) in changes {
+        match block {
+            Some(block) => batch.insert(&number.to_be_bytes(), &block[..]),
+            None => batch.remove(&number.to_be_bytes()),
+        }
     }
-    Ok(())
+    history.apply_batch(batch)
 }
 
 /// Calls sled, and treats a panic as damage.

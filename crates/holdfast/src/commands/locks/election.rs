@@ -1,6 +1,5 @@
 //! `holdfast election`: the calls of an election from a shell.
 
-use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Subcommand};
 use serde_json::Value;
 
@@ -68,10 +67,8 @@ pub(crate) fn run(command: ElectionCommand, matches: Option<&ArgMatches>) -> Res
 
 fn get(args: &GetArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    // A command under `holdfast elect` inherits a HOLDFAST_WAIT that is meant for the campaign.
-    let is_flag = matches.and_then(|matches| matches.value_source("wait")) == Some(ValueSource::CommandLine);
     let election = client.get_election(&args.name, consistency(&args.read));
-    let Some(wait) = args.wait.filter(|_| is_flag) else {
+    let Some(wait) = args.wait(matches)? else {
         return read(election, &args.output, print::election);
     };
     let after_change = async {

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
 use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
 
 use crate::api::{
@@ -16,9 +17,9 @@ use crate::output::{duration, print};
 pub(crate) struct GetArgs {
     /// The lock's name
     pub(crate) name: String,
-    /// Wait up to this long for a change of the lock
-    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse, conflicts_with = "stale")]
-    pub(crate) wait: Option<Duration>,
+    /// Wait up to this long for a change of the lock; its variable counts only with --since
+    #[arg(long, env = "HOLDFAST_WAIT", value_name = "DURATION", value_parser = duration::parse)]
+    wait: Option<Duration>,
     /// With --wait: since this event number, a `seq` of another answer; default: from now on
     #[arg(long, env = "HOLDFAST_SINCE", value_name = "SEQ", requires = "wait")]
     pub(crate) since: Option<u64>,
@@ -28,6 +29,21 @@ pub(crate) struct GetArgs {
     pub(crate) output: OutputArgs,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
+}
+
+impl GetArgs {
+    /// How long to wait for a change. Without `--since`, a `HOLDFAST_WAIT` is meant for taking locks.
+    pub(crate) fn wait(&self, matches: Option<&ArgMatches>) -> Result<Option<Duration>, Failure> {
+        let is_flag =
+            matches.and_then(|matches| matches.value_source("wait")) == Some(ValueSource::CommandLine);
+        let wait = self.wait.filter(|_| is_flag || self.since.is_some());
+        if wait.is_some() && self.read.stale {
+            return Err(Failure::usage(
+                "--stale cannot be used with --wait or --since: leave one of them out",
+            ));
+        }
+        Ok(wait)
+    }
 }
 
 #[derive(Debug, Args)]
@@ -85,9 +101,9 @@ pub(crate) struct WhyArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn get(args: GetArgs) -> Result<(), Failure> {
+pub(crate) fn get(args: GetArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    match args.wait {
+    match args.wait(matches)? {
         Some(wait) => answer(client.get_after(&args.name, args.since, wait), &args.output, print::lock),
         None => read(client.get(&args.name, consistency(&args.read)), &args.output, print::lock),
     }
@@ -159,7 +175,8 @@ pub(crate) fn history(args: HistoryArgs) -> Result<(), Failure> {
 
 fn history_text(page: &PastHolds) -> String {
     if page.endings.is_empty() {
-        return format!("no hold of {} is remembered", page.name);
+        let since = page.searched_since.as_ref().map(|time| format!("; this node has looked back to {time}"));
+        return format!("no hold of {} is remembered{}", page.name, since.unwrap_or_default());
     }
     let mut rows = vec![print::row(["FENCE", "OWNER", "HELD FOR", "ENDED", "ENDED AT"])];
     rows.extend(page.endings.iter().map(|hold: &PastHold| {

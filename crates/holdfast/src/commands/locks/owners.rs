@@ -4,11 +4,12 @@ use std::net::IpAddr;
 
 use clap::Args;
 use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
-use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHolds, OwnerReleased};
+use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHoldStatus, OwnerHolds, OwnerReleased};
 use holdfast_client::{Answer, CallError, Client};
 
 use super::force::InterventionArgs;
 use crate::api::{ClientArgs, OutputArgs, answer, client, given};
+use crate::output::duration;
 use crate::output::exit::{DENIED, Failure, note};
 use crate::output::print::{row, table};
 
@@ -17,7 +18,7 @@ pub(crate) struct ForceReleaseAllArgs {
     /// The owner label; HOST also matches the owners HOST:PID
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     owner: String,
-    /// Only list what would end
+    /// Only list what would end, and which holds are still renewed
     #[arg(long, env = "HOLDFAST_DRY_RUN", value_parser = FalseyValueParser::new())]
     dry_run: bool,
     /// Only holds up to this fence, as --dry-run shows it; default: the holds that exist now
@@ -89,9 +90,14 @@ async fn end_all(
 }
 
 fn preview(found: &OwnerHolds) -> String {
-    let mut rows = vec![row(["NAME", "OWNER", "FENCE"])];
-    rows.extend(found.holds.iter().map(|hold| row([&hold.name, &hold.owner, &hold.fence.to_string()])));
-    rows.extend(found.waits.iter().map(|wait| row([&wait.name, &wait.owner, "waiting"])));
+    let mut rows = vec![row(["NAME", "OWNER", "FENCE", "RENEWAL"])];
+    rows.extend(
+        found
+            .holds
+            .iter()
+            .map(|hold| row([&hold.name, &hold.owner, &hold.fence.to_string(), &renewal(hold)])),
+    );
+    rows.extend(found.waits.iter().map(|wait| row([&wait.name, &wait.owner, "waiting", "-"])));
     let all = holds_and_waits(found.holds_total, found.waits_total);
     let exactly = found.max_fence.map(|fence| format!("; --max-fence {fence} spares newer holds"));
     let connections = found.redis_connections.map(|open| {
@@ -101,11 +107,34 @@ fn preview(found: &OwnerHolds) -> String {
         )
     });
     format!(
-        "{}\n{all} would end{}{}",
+        "{}\n{all} would end{}{}{}",
         table(&rows),
         exactly.unwrap_or_default(),
-        connections.unwrap_or_default()
+        connections.unwrap_or_default(),
+        living_warning(found).unwrap_or_default()
     )
+}
+
+fn renewal(hold: &OwnerHoldStatus) -> String {
+    match (hold.renewed_ms_ago, hold.renewal.as_str()) {
+        (Some(ms), _) => format!("renewed {} ago", duration::text(ms)),
+        (None, "overdue") => "overdue".into(),
+        (None, "not_due") => "not due yet".into(),
+        (None, _) => "unknown".into(),
+    }
+}
+
+/// One crashed process does not show that its host is dead.
+fn living_warning(found: &OwnerHolds) -> Option<String> {
+    let holds = |count| if count == 1 { "1 hold is".into() } else { format!("{count} holds are") };
+    let fact = match (found.renewed_total, found.holds_total.saturating_sub(found.overdue_total)) {
+        (0, 0) => return None,
+        (0, others) => format!("{} not known to be overdue", holds(others)),
+        (renewed, _) => format!("{} still renewed", holds(renewed)),
+    };
+    Some(format!(
+        "\n{fact}, so you may hit a living process; to end only a dead one's holds, give its whole OWNER"
+    ))
 }
 
 fn holds_and_waits(holds: u64, waits: u64) -> String {

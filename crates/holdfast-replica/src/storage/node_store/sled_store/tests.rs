@@ -127,23 +127,21 @@ fn a_node_runs_without_a_store_that_cannot_be_opened() {
 }
 
 #[test]
-fn history_blocks_are_readable_at_once_and_the_oldest_are_pruned() {
+fn changes_of_the_history_are_readable_at_once_and_after_a_reopen() {
     let folder = tempfile::tempdir().unwrap();
-    let block = |number: u64| (number, Bytes::from(vec![number as u8; 100]));
-    let store = SledNodeStore::open(folder.path()).unwrap();
-    store.append_history((1..=5).map(|n| block(n * 10)).collect());
-    assert_eq!(store.history_before(u64::MAX), Some(block(50)));
-    drop(store);
-    let store = SledNodeStore::open(folder.path()).unwrap();
-    assert_eq!(store.history_extent(), HistoryExtent { blocks: 5, last: 50 });
-    store.append_history(vec![block(60)]);
-    let all = |store: &SledNodeStore| -> Vec<u64> {
-        let next = |number: &u64| store.history_before(*number).map(|(number, _)| number);
-        std::iter::successors(next(&u64::MAX), next).collect()
+    let block = |byte: u8| Some(Bytes::from(vec![byte; 100]));
+    let all = |store: &SledNodeStore| -> Vec<_> {
+        store.history_blocks().into_iter().map(|number| (number, store.history_block(number))).collect()
     };
-    assert_eq!(all(&store), [60, 50, 40, 30, 20, 10]);
-    store.trim_history(2);
+    let store = SledNodeStore::open(folder.path()).unwrap();
+    store.write_history([(10, block(1)), (20, block(2)), (30, block(3))].into());
     drop(store);
     let store = SledNodeStore::open(folder.path()).unwrap();
-    assert_eq!((store.oldest_history(), all(&store)), (Some(block(30)), vec![60, 50, 40, 30]));
+    store.write_history([(10, None), (30, block(4)), (40, block(5))].into());
+    store.write_history([(40, block(6))].into());
+    let expected = [(20, block(2)), (30, block(4)), (40, block(6))];
+    assert_eq!(all(&store), expected);
+    assert_eq!(store.history_block(10), None);
+    drop(store);
+    assert_eq!(all(&SledNodeStore::open(folder.path()).unwrap()), expected);
 }

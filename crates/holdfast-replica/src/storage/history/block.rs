@@ -1,30 +1,16 @@
-//! Writes ended holds to the node store, which keeps them longer than the replicated event history does.
-//!
-//! A background task writes blocks about once a second. Safety does not depend on them.
-
-use std::sync::Arc;
-use std::time::Duration;
+//! The format of the history store's blocks.
 
 use bytes::Bytes;
-use holdfast_core::{
-    Cause, ClusterTime, Event, EventKind, Fence, Intervention, LockName, Owner, Share, Slots,
-};
+use holdfast_core::{Cause, Fence, Intervention, LockName, Owner, Share, Slots};
+use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
-use crate::raft::state_machine::{MachineState, StateMachine};
-use crate::runtime::env::Runtime;
-use crate::storage::disk::blocking;
-use crate::storage::node_store::BLOCK_LEN_MAX;
-use crate::storage::stores::Storage;
-
-const KEEP_EVERY: Duration = Duration::from_secs(1);
+pub(super) const BLOCK_LEN_MAX: usize = 4 << 10;
 const FORMAT: u8 = 1;
 /// From cluster version 3 on: each hold is followed by its slots.
 const FORMAT_WITH_SLOTS: u8 = 2;
-/// About 32 MiB, or 250,000 holds with typical names.
-const BLOCKS_MAX: u64 = 8 * 1024;
-/// Retention, by this node's wall clock.
-const AGE_MAX_MS: u64 = 30 * 24 * 3_600_000;
+/// From cluster version 5 on: no holds, but the time since which the store has forgotten no lock.
+const FORMAT_HORIZON: u8 = 3;
 
 /// A hold that has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,78 +39,23 @@ pub struct PastHold {
 }
 
 impl PastHold {
-    /// `None` unless the event ends a hold.
-    pub(crate) fn of(event: &Event, unix_ms: Option<u64>) -> Option<Self> {
-        let EventKind::Ended { fence, cause, held_ms } = &event.what else { return None };
-        Some(Self {
-            seq: event.seq,
-            lock: event.lock.clone(),
-            fence: *fence,
-            owner: event.owner.clone(),
-            share: event.share,
-            slots: event.slots.clone(),
-            held_ms: *held_ms,
-            cause: *cause,
-            by: event.by.as_deref().cloned(),
-            unix_ms,
-        })
+    /// About how many bytes it takes in a block.
+    pub(super) fn stored_len(&self) -> u16 {
+        let len = postcard::serialize_with_flavor(&(self, &self.slots), Size::default());
+        len.map_or(BLOCK_LEN_MAX, |len: usize| len.min(BLOCK_LEN_MAX)) as u16
     }
 }
 
-/// Appends newly ended holds to the node store and enforces its limits.
-pub(crate) async fn record<R: Runtime>(
-    machine: StateMachine<R>,
-    storage: Arc<Storage>,
-    unix_ms: fn() -> u64,
-) {
-    let mut looked_at = 0;
-    loop {
-        R::sleep(KEEP_EVERY).await;
-        let store = &*storage.node_store;
-        if store.health().stopped {
-            return; // The store stays stopped until the next start.
-        }
-        let extent = store.history_extent();
-        let look = |state: &MachineState<R>| (state.table.event_history(), state.table.reopens_since());
-        let (history, reopens) = machine.read(look);
-        if reopens.is_some() {
-            continue; // A restored cluster has not renumbered its events yet.
-        }
-        // Skips events that earlier passes have already scanned.
-        let events = history.rest_after(extent.last.max(looked_at));
-        looked_at = history.seq();
-        let wall_clock = |event: &Event| machine.read(|state| state.table.wall_clock(event.at));
-        let endings = events.filter(|event| matches!(event.what, EventKind::Ended { .. }));
-        let blocks = blocks_of(endings.filter_map(|event| PastHold::of(event, wall_clock(event))));
-        let excess = (extent.blocks + blocks.len() as u64).saturating_sub(BLOCKS_MAX);
-        if !blocks.is_empty() {
-            store.append_history(blocks);
-        }
-        if excess > 0 {
-            store.trim_history(excess);
-        }
-        forget_old(&machine, unix_ms, &storage).await;
-    }
+pub(super) fn horizon_block(unix_ms: u64) -> Bytes {
+    encode_after(vec![FORMAT_HORIZON], &unix_ms).into()
 }
 
-/// Removes at most one expired block per pass.
-async fn forget_old<R: Runtime>(machine: &StateMachine<R>, unix_ms: fn() -> u64, storage: &Storage) {
-    let store = storage.node_store.clone();
-    let oldest = blocking(&storage.disk, move |_| Ok(store.oldest_history())).await;
-    let Ok(Some((_, oldest))) = oldest else { return };
-    let begun = machine.read(|state| state.table.wall_clock(ClusterTime(0)));
-    if are_old(&read_block(&oldest), begun, unix_ms()) {
-        storage.node_store.trim_history(1);
-    }
-}
-
-/// Whether all holds are past retention. A hold without a time ended just after the cluster had `begun`.
-fn are_old(holds: &[PastHold], begun: Option<u64>, now: u64) -> bool {
-    holds.iter().all(|hold| hold.unix_ms.or(begun).is_some_and(|ended| ended + AGE_MAX_MS < now))
+pub(super) fn read_horizon(block: &[u8]) -> Option<u64> {
+    postcard::from_bytes(block.strip_prefix(&[FORMAT_HORIZON])?).ok()
 }
 
 /// Packs holds into blocks, each keyed by its last sequence number.
-fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
+pub(super) fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
     let mut blocks: Vec<(u64, Vec<u8>)> = Vec::new();
     let holds: Vec<_> = holds.collect();
     let format = if holds.iter().all(|hold| hold.slots.is_empty()) { FORMAT } else { FORMAT_WITH_SLOTS };
@@ -161,7 +92,7 @@ fn encode_after(bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
 }
 
 /// Decodes a block, oldest hold first. Skips unreadable data.
-pub(crate) fn read_block(block: &[u8]) -> Vec<PastHold> {
+pub(super) fn read_block(block: &[u8]) -> Vec<PastHold> {
     let Some((&format, mut rest)) = block.split_first() else { return Vec::new() };
     let take = |bytes| match format {
         FORMAT => postcard::take_from_bytes(bytes).ok(),
@@ -225,15 +156,6 @@ mod tests {
         let last_of_each =
             blocks.iter().map(|(number, block)| (*number, read_block(block).last().unwrap().seq));
         assert!(last_of_each.into_iter().all(|(number, last)| number == last));
-    }
-
-    #[test]
-    fn a_hold_without_a_wall_clock_time_is_pruned_with_its_neighbours() {
-        let begun = 1_700_000_000_000;
-        let holds = [PastHold { unix_ms: None, ..hold(1, 9) }, hold(2, 9)];
-        assert!(!are_old(&holds, Some(begun), begun + AGE_MAX_MS));
-        assert!(are_old(&holds, Some(begun), begun + AGE_MAX_MS + 1));
-        assert!(!are_old(&holds, None, begun + AGE_MAX_MS + 1), "nobody knows yet");
     }
 
     #[test]

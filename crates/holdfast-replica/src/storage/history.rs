@@ -1,0 +1,63 @@
+//! The history store: ended holds, which a node keeps for longer than the table keeps their events.
+//!
+//! They lie in the node store in the order of their ending. An index in memory finds them by name. Safety does not
+//! depend on them.
+
+mod archive;
+mod block;
+mod index;
+mod lookup;
+mod recent;
+
+use std::sync::{Arc, Mutex};
+
+use holdfast_core::ClusterVersion;
+
+use self::archive::Archive;
+pub use self::block::PastHold;
+pub use self::lookup::LockHistory;
+pub use self::recent::RecentEvents;
+use crate::storage::node_store::NodeStore;
+
+/// The limit of all blocks together.
+const BYTES_MAX: usize = 32 << 20;
+/// Retention, by this node's wall clock.
+const AGE_MAX_MS: u64 = 30 * 24 * 3_600_000;
+
+/// A node's history store. Its methods block on the disk.
+pub(crate) struct HistoryStore {
+    node_store: Arc<dyn NodeStore>,
+    bytes_max: usize,
+    /// Loaded at its first use, so that a full store does not delay the node's start.
+    archive: Mutex<Option<Archive>>,
+}
+
+impl HistoryStore {
+    pub(crate) fn new(node_store: Arc<dyn NodeStore>) -> Self {
+        Self { node_store, bytes_max: BYTES_MAX, archive: Mutex::default() }
+    }
+
+    /// Stores the endings that are new, and removes what exceeds the limits.
+    pub(crate) fn record(&self, recent: &RecentEvents, now_ms: u64) {
+        if !recent.has_final_numbers {
+            return;
+        }
+        self.with_archive(|archive| {
+            archive.append(recent, now_ms);
+            archive.shrink_to(self.bytes_max, recent);
+            archive.remove_older_than(now_ms.saturating_sub(AGE_MAX_MS), recent);
+            if recent.version >= ClusterVersion::FIFTH {
+                archive.save_horizon();
+            }
+            archive.commit();
+        });
+    }
+
+    fn with_archive<T>(&self, act: impl FnOnce(&mut Archive) -> T) -> T {
+        let mut archive = self.archive.lock().expect("no holder panics");
+        act(archive.get_or_insert_with(|| Archive::load(self.node_store.clone())))
+    }
+}
+
+#[cfg(test)]
+mod tests;
