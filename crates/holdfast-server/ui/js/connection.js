@@ -18,6 +18,7 @@ import {
   READ_GAP_MS,
   state,
   TIMEOUT_MS,
+  unixMsOf,
 } from './state.js';
 
 /** How long the other nodes get to say whether they know a leader. */
@@ -79,7 +80,8 @@ async function leaveLeaderless(cluster, signal) {
 
 function keep(events, event) {
   // Network delay must not change the order.
-  events.push({ ...event, at: Math.max(now() - (event.age_ms ?? 0), events.at(-1)?.at ?? -Infinity) });
+  const at = Math.max(now() - (event.age_ms ?? 0), events.at(-1)?.at ?? -Infinity);
+  events.push({ ...event, at, unixMs: unixMsOf(at) });
   if (events.length > EVENTS_MAX) events.shift();
 }
 

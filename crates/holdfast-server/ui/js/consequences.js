@@ -6,6 +6,7 @@ import { state } from './state.js';
 import { count, exactSpan, span, sum } from './text.js';
 import { otherLocks } from './words.js';
 
+const RENEWED_NAMED_MAX = 5;
 const UNAWARE = 'Until then it may go on working, and only a store that checks fences stops it.';
 
 /** The waiters at the front of the queue that fit beside these holders, up to one that also needs other locks. */
@@ -85,10 +86,23 @@ export function connectionWords({ redis_takers: takers, redis_connections: open 
   );
 }
 
-/** `seen` is what the owner had when the form was opened. */
-export function ownerConsequences(owner, seen) {
+/** One crashed process does not show that its host is dead. */
+function livingWords({ holds, holds_total: total, renewed_total: renewed = 0, overdue_total: overdue = 0 }) {
+  const advice = 'You may hit a living process. To end only the holds of a dead one, open its own owner.';
+  if (renewed === 0) {
+    return total > overdue && `${count(total - overdue, 'hold is', 'holds are')} not known to be overdue. ${advice}`;
+  }
+  const named = holds.filter((hold) => hold.renewal === 'renewed').slice(0, RENEWED_NAMED_MAX);
+  const names = named.map((hold, at) => t`${at === 0 ? ':' : ','} ${foreign(hold.name)} by ${foreign(hold.owner)}`);
+  const fact = h('b.bad', `${count(renewed, 'hold is', 'holds are')} still renewed`);
+  return t`${fact}${names}${named.length > 0 && renewed > named.length && ' and others'}. ${advice}`;
+}
+
+/** `seen` is what the owner had when the form was opened, and `current` what it has now. */
+export function ownerConsequences(owner, seen, current) {
   const labels = [...new Set([...seen.holds, ...seen.waits].map((attempt) => attempt.owner))];
   return [
+    livingWords(current),
     `${count(seen.holds_total, 'hold')} and ${count(seen.waits_total, 'wait')} end. Each lock goes to its next waiter, with a higher fence.`,
     labels.some((label) => label !== owner) && t`This covers every label that starts with “${foreign(`${owner}:`)}”.`,
     connectionWords(seen),

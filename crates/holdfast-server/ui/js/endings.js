@@ -40,7 +40,7 @@ export const ENDINGS = {
       return `You ended ${count(released, 'hold')} and ${count(left, 'wait')} of ${owner}.${rest}`;
     },
     consequences: ({ owner, seen }, { holds }) =>
-      holds?.holds_total + holds?.waits_total > 0 && ownerConsequences(owner, seen),
+      holds?.holds_total + holds?.waits_total > 0 && ownerConsequences(owner, seen, holds),
   },
   session: {
     noun: 'the session',

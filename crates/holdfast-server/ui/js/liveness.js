@@ -62,3 +62,10 @@ export function livenessLine(holder, age) {
   const { tone, fact, meaning } = liveness(holder, age);
   return h('p', h(`b.${tone}`, fact), `: ${meaning}`);
 }
+
+/** What the node says of one hold of an owner. */
+export function renewalWords({ renewal, renewed_ms_ago: agoMs }) {
+  if (renewal === 'renewed') return h('b.good', `renewed ${span(agoMs)} ago`);
+  if (renewal === 'overdue') return h('b.bad', 'overdue');
+  return renewal === 'not_due' ? 'renewal not due yet' : 'renewal unknown';
+}

@@ -46,7 +46,7 @@ const VIEWS = {
 function renderPage() {
   for (const part of document.querySelectorAll('[data-page]')) part.hidden = part.dataset.page !== state.page;
   for (const [id, view] of Object.entries(VIEWS)) show(id, !byId(id).closest('[hidden]') && view());
-  drawCharts(state.page === 'overview' && state.overview?.timeline);
+  drawCharts(state.page === 'overview' && state.overview);
 }
 
 /** Screen readers are told of outcomes and of changes of health, not of each event. */

@@ -47,6 +47,8 @@ export const CHOICES = {
 };
 
 export const now = () => performance.now();
+/** The browser's wall clock at a time of `now`. */
+export const unixMsOf = (at) => Date.now() - (now() - at);
 
 /** What was read from the API. It is dropped when the caller changes. */
 export const noData = () => ({

@@ -16,8 +16,14 @@ const DATE = new Intl.DateTimeFormat('en-GB', {
   timeZoneName: 'short',
 });
 
-/** A time of the leader's wall clock, in the reader's time zone. */
+/** A date and time, in the reader's time zone. */
 export const moment = (rfc3339) => h('time', { datetime: rfc3339 }, DATE.format(new Date(rfc3339)));
+
+const CLOCK = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' });
+
+/** A time of day in the reader's time zone: "14:03:09". */
+export const clockTime = (unixMs) => CLOCK.format(unixMs);
+export const timeZone = () => DATE.formatToParts().find(({ type }) => type === 'timeZoneName').value;
 
 /** A duration in its largest units: "2 h 11 min". */
 export function span(ms, units = 2) {

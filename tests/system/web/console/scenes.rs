@@ -94,12 +94,16 @@ async fn the_lock_that_is_longest_without_progress_comes_first_however_many_lock
 }
 
 async fn assert_a_chart_shows_its_values_under_the_pointer(page: &Browser) {
-    page.shows("#charts", &["2,108 grants"]).await;
+    page.shows("#charts", &["2,108 grants", "still waiting: ", "none has ended"]).await;
     let chart = page.value("document.querySelector('.u-over')").await;
     let moves = json!([{"type": "pointerMove", "origin": chart, "x": -80, "y": 0}]);
     page.command("/actions", json!({"actions": [{"type": "pointer", "id": "mouse", "actions": moves}]}))
         .await;
     page.shows(".u-legend", &[" min", "ago", "grants", "0"]).await;
+    assert_eq!(
+        page.value(r"/\d\d:\d\d:\d\d/.test(document.querySelector('.u-legend').innerText)").await,
+        true
+    );
 }
 
 #[tokio::test]
@@ -189,4 +193,33 @@ async fn an_operator_ends_what_a_dead_host_holds_and_a_session_on_a_phone() {
     page.shows("#detail", &["You ended session", "which held 1 lock"]).await;
     page.shows_lock("e", &["The lock is free", "forced by anonymous: “hung”"]).await;
     page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn the_dry_run_and_the_form_show_the_living_neighbour_of_a_crashed_process() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    let living = attempt("reports", "web-1:11");
+    hold(&client, &living).await;
+    hold(&client, &attempt("payouts", "web-1:10")).await;
+    page.visit(client.url()).await;
+    page.go("page=events").await;
+    page.shows("#events", &["payouts"]).await;
+    let age_ms = page.value("Date.now() - new Date(document.querySelector('.event time').dateTime)").await;
+    assert!((0..LONG_MS).contains(&age_ms.as_u64().unwrap()));
+
+    page.go("owner=web-1").await;
+    page.shows("#detail", &["renewal not due yet"]).await;
+    page.activate("[data-action=endOwner]").await;
+    page.shows("dialog", &["2 holds are not known to be overdue"]).await;
+    client.renew(&living).await.unwrap().ok();
+    page.shows("dialog", &["1 hold is still renewed: reports by web-1:11."]).await;
+    page.assert_no_errors().await;
+
+    let preview = typed(client.url(), "force-release-all web-1 --reason dead --dry-run").await.ok();
+    let row = |name| preview.lines().find(|line| line.starts_with(name)).unwrap();
+    assert!(row("payouts").ends_with("not due yet") && row("reports").contains(" renewed "), "{preview}");
+    assert!(preview.contains("1 hold is still renewed"), "{preview}");
 }

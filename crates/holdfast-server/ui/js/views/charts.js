@@ -1,8 +1,8 @@
 // The charts of the overview. uPlot owns their elements, so they are updated and not drawn anew.
 
 import { byId, h } from '../dom.js';
-import { RANGES_MS, state } from '../state.js';
-import { count, exactSpan, number, span, sum } from '../text.js';
+import { RANGES_MS, state, unixMsOf } from '../state.js';
+import { clockTime, count, exactSpan, number, span, sum, timeZone } from '../text.js';
 import { choice } from './controls.js';
 
 const HEIGHT = 150;
@@ -39,8 +39,20 @@ function durations(title, field) {
     summary(steps) {
       const ended = steps.map((step) => step[field]).filter((spans) => spans.count > 0);
       return ended.length > 0
-        ? `longest ${duration(Math.max(...ended.map((spans) => spans.longest_ms)))}`
+        ? `longest ended: ${duration(Math.max(...ended.map((spans) => spans.longest_ms)))}`
         : 'none has ended';
+    },
+  };
+}
+
+/** A wait enters the timeline only at its grant, so the last step also shows the longest one that goes on. */
+function withCurrentWait(chart) {
+  return {
+    ...chart,
+    series: [{ label: 'still waiting', tone: 'warn', read: (step) => step.waitingMs ?? null }, ...chart.series],
+    summary(steps) {
+      const { waitingMs } = steps.at(-1);
+      return waitingMs ? `still waiting: ${span(waitingMs)}; ${chart.summary(steps)}` : chart.summary(steps);
     },
   };
 }
@@ -48,7 +60,7 @@ function durations(title, field) {
 const CHARTS = [
   counts('Grants', ['grants', 'grant', 'chart']),
   counts('Refusals', ['refusals', 'refusal', 'chart-pale'], ['losses', 'loss', 'bad']),
-  durations('Waiting time', 'waited'),
+  withCurrentWait(durations('Waiting time', 'waited')),
   durations('Holding time', 'held'),
 ];
 
@@ -91,7 +103,7 @@ function options({ axis, format, series }) {
     cursor: { y: false, drag: { x: false }, points: { show: false } },
     legend: { markers: { width: 0, fill: (_, at) => `var(--${series[at - 1]?.tone})` } },
     scales: {
-      x: { time: false, range: () => [-RANGES_MS[state.range], 0] },
+      x: { time: false, range: (_, __, last) => [last - RANGES_MS[state.range], last ?? 0] },
       y: { range: (_, __, max) => [0, Math.max(2, 1.1 * max)] },
     },
     axes: [
@@ -100,11 +112,14 @@ function options({ axis, format, series }) {
         size: 24,
         space: 60,
         incrs: MINUTE_TICKS_MS,
-        values: (_, ticks) => ticks.map((ms) => (ms ? `−${span(-ms)}` : 'now')),
+        values: (_, ticks) => ticks.map((ms) => clockTime(ms).slice(0, 5)),
       },
       { ...style, ...axis, size: 50, space: 26 },
     ],
-    series: [{ label: 'Time', value: (_, ms) => (ms === null ? '' : `${span(-ms)} ago`) }, ...series.map(toSeries)],
+    series: [
+      { label: 'Time', value: (_, ms) => (ms === null ? '' : `${clockTime(ms)}, ${span(Date.now() - ms)} ago`) },
+      ...series.map(toSeries),
+    ],
   };
 }
 
@@ -118,13 +133,17 @@ function addFigure(chart) {
 }
 
 /** The charts are hidden without a timeline. */
-export function drawCharts(timeline) {
+export function drawCharts(overview) {
+  const timeline = overview?.timeline;
   byId('charts').hidden = !timeline;
   if (!timeline || timeline === drawn || !window.uPlot) return;
   drawn = timeline;
   figures ??= CHARTS.map(addFigure);
   const steps = timeline.steps.slice(-RANGES_MS[state.range] / timeline.step_ms);
-  const times = steps.map((_, at) => (at + 1 - steps.length) * timeline.step_ms);
+  const waitingMs = Math.max(0, ...overview.contended.map((lock) => lock.longest_wait_ms));
+  steps.push({ ...steps.pop(), waitingMs });
+  const endMs = unixMsOf(overview.at);
+  const times = steps.map((_, at) => endMs + (at + 1 - steps.length) * timeline.step_ms);
   for (const { chart, plot, summary } of figures) {
     summary.textContent = chart.summary(steps);
     plot.setData([times, ...chart.series.map(({ read }) => steps.map(read))]);
@@ -134,7 +153,7 @@ export function drawCharts(timeline) {
 export function rangesView() {
   const stepMs = state.overview?.timeline?.step_ms;
   return [
-    stepMs && h('span.quiet', `${span(stepMs)} a bar`),
+    stepMs && h('span.quiet', `${span(stepMs)} a bar, times in ${timeZone()}`),
     Object.entries(RANGES_MS).map(([range, ms]) => choice(span(ms), 'range', range, state.range)),
   ];
 }

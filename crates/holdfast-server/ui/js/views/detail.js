@@ -4,7 +4,7 @@ import { writeJson } from '../api.js';
 import { afterHold, connectionWords } from '../consequences.js';
 import { foreign, h, INVISIBLE, joined, markOf, quiet, row, t, tag } from '../dom.js';
 import { lockLink } from '../links.js';
-import { isOverdue, isTake, livenessLine } from '../liveness.js';
+import { isOverdue, isTake, livenessLine, renewalWords } from '../liveness.js';
 import { elapsed, hasNoLeader, mayOperate, state } from '../state.js';
 import { count, exactSpan, moment, span } from '../text.js';
 import {
@@ -132,13 +132,13 @@ function sessionView({ session }, age) {
 function ownerView({ holds: all }) {
   const { holds, waits, holds_total: held, waits_total: waiting } = all;
   const { owner } = state.selected;
-  const toRow = ({ name, owner: label, fence }) =>
+  const toRow = ({ name, owner: label, fence, ...hold }) =>
     row(
       `${name} ${fence ?? label}`,
       h(
         'div.title',
         h('span.name', lockLink(name)),
-        h('span.quiet', joined([foreign(label), fence && `fence ${fence}`])),
+        h('span.quiet', joined([foreign(label), fence && `fence ${fence}`, fence && renewalWords(hold)])),
       ),
     );
   const mayEnd = [...holds, ...waits].some(({ name }) => mayOperate(name));

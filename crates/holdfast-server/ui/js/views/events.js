@@ -2,7 +2,7 @@
 
 import { foreign, h, quiet } from '../dom.js';
 import { EVENTS_MAX, now, state } from '../state.js';
-import { span } from '../text.js';
+import { moment, span } from '../text.js';
 import { eventWords } from '../words.js';
 import { button, choice } from './controls.js';
 
@@ -33,7 +33,7 @@ export function eventsView() {
     h(
       'li.event',
       { 'data-key': event.seq ?? event.detail },
-      h('span.quiet', `${span(now() - event.at, 1)} ago`),
+      h('span.quiet', moment(new Date(event.unixMs).toISOString()), `, ${span(now() - event.at, 1)} ago`),
       h('span', eventWords(event)),
     );
   return newest.length > 0 ? h('ul.rows', newest.map(toRow)) : quiet('No events yet.');
