@@ -4,6 +4,7 @@ mod args;
 mod connections;
 mod expiry;
 mod fixture;
+mod history;
 mod lock_growth;
 mod memory;
 mod metrics;
@@ -33,6 +34,7 @@ pub(crate) async fn run(task: Task, args: &ScaleArgs, record: &mut Record) -> Re
         }
         Task::Memory => memory::locks(&plain().await?, record).await,
         Task::MemoryRedis => memory::keys(&Fixture::start(System::HoldfastRedis, args).await?, record).await,
+        Task::History => history::run(&plain().await?, record).await,
         Task::Expiry => expiry::run(&plain().await?, record).await,
         Task::Connections => connections::run(&plain().await?, record).await,
         Task::ConnectionsTls => connections::run(&tls().await?, record).await,

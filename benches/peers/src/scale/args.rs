@@ -42,6 +42,8 @@ pub(crate) enum Task {
     MemoryRedis,
     /// 100,000 leases that end in the same second, beside 10,000 holders that renew
     Expiry,
+    /// The history and a fence check of a quiet lock, with an empty history store and a full one
+    History,
     /// 50,000 waiting clients of 1,000 locks: their memory, and the CPU time of waiting
     Waiters,
     /// The same with TLS, and a tenth of the clients
