@@ -41,8 +41,7 @@ pub use crate::survey::{
     PrefixTotals, Timeline, TimelineStep,
 };
 pub use crate::token::{Token, TokenError};
-pub use crate::upstream::{
-    HandBackRequest, RedisNode, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
-};
+pub use crate::upstream::{RedisNode, RedisStore};
+pub use crate::v0_4::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
 pub use crate::validate::Validate;
 pub use crate::watching::{DoneRun, EventReset, LockEvent, PastHold, PastHolds, Why};

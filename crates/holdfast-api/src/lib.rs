@@ -23,9 +23,10 @@ mod request;
 mod session;
 mod survey;
 mod token;
-mod upstream;
+pub mod upstream;
 mod v0_1;
 mod v0_3;
+mod v0_4;
 mod validate;
 mod watching;
 

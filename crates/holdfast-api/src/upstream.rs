@@ -1,19 +1,27 @@
 //! The move from an old Redis, which is called the upstream.
+//!
+//! These types have all current fields, and can gain more. The crate's root and `latest` have those of version 0.4.
 
+use std::collections::BTreeSet;
+
+use holdfast_core::keys::DATABASES;
 use holdfast_core::upstream::Phase;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use utoipa::ToSchema;
 
-use crate::body::{FieldKind, InvalidArgument};
+use crate::body::{FieldKind, FieldValue, InvalidArgument};
 use crate::declare::{Spec, request_body};
 use crate::validate::Validate;
 
 const PATTERNS_MAX: usize = 32;
 const PATTERN_LEN_MAX: usize = 256;
-const PATTERNS: Spec = Spec::of(FieldKind::Texts("patterns of keys")).len(1, PATTERNS_MAX);
+pub(crate) const PATTERNS: Spec = Spec::of(FieldKind::Texts("patterns of keys")).len(1, PATTERNS_MAX);
 const OBSERVE_MS_MAX: u64 = 60_000;
-const OBSERVE: Spec = Spec::millis(0, OBSERVE_MS_MAX);
-const FLAG: Spec = Spec::of(FieldKind::Flag);
+pub(crate) const OBSERVE: Spec = Spec::millis(0, OBSERVE_MS_MAX);
+pub(crate) const FLAG: Spec = Spec::of(FieldKind::Flag);
+const DATABASE_LIST: Spec = Spec::of(FieldKind::Json("one or more numbers of databases, 0 to 15, in a list"));
+const MISSING: Spec = Spec::of(FieldKind::Word(&["write", "drop"])).schema::<MissingKeys>();
 
 /// Who answers at the Redis port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -44,12 +52,13 @@ impl From<Phase> for RedisStore {
 
 /// The state of the move from Redis.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct RedisStatus {
     /// Who answers.
     pub store: RedisStore,
     /// The patterns of the last take-over.
     pub patterns: Vec<String>,
-    /// The first 100 kinds of keys that have passed through, such as `lock:*`.
+    /// The first 100 patterns for a sample of the keys that have passed through, such as `order:*:lock`.
     pub keys: Vec<String>,
     /// What stands in the way, each with what to do.
     pub problems: Vec<String>,
@@ -58,6 +67,28 @@ pub struct RedisStatus {
     pub progress: Option<String>,
     /// The members that have answered and have a Redis port.
     pub nodes: Vec<RedisNode>,
+    /// The databases in which forwarded commands have written; after a take-over, those that it was limited to.
+    #[serde(default)]
+    pub databases: Vec<u32>,
+    /// What else a take-over changes for the programs.
+    #[serde(default)]
+    pub notes: Vec<String>,
+}
+
+impl RedisStatus {
+    /// A status whose lists are empty.
+    pub fn new(store: RedisStore) -> Self {
+        Self {
+            store,
+            patterns: Vec::new(),
+            keys: Vec::new(),
+            problems: Vec::new(),
+            progress: None,
+            nodes: Vec::new(),
+            databases: Vec::new(),
+            notes: Vec::new(),
+        }
+    }
 }
 
 /// A member's part in the move.
@@ -77,23 +108,72 @@ pub struct RedisNode {
 
 /// The result of a take-over or a hand-back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
 pub struct RedisSwitched {
     /// Who answers now.
     pub store: RedisStore,
     /// Whether that store had the keys before the request, so that there was nothing to do.
     pub was_done: bool,
-    /// The keys that were copied, or that a dry run would copy.
+    /// The keys that have moved, or would move. A hand-back writes only those that the cluster has changed.
     pub keys: u64,
     /// How long commands have waited. A dry run estimates it.
     pub pause_ms: u64,
+    /// What happens to which keys. Empty groups are left out.
+    #[serde(default)]
+    pub groups: Vec<KeyGroup>,
+    /// What else the switch changes for the programs.
+    #[serde(default)]
+    pub notes: Vec<String>,
 }
+
+impl RedisSwitched {
+    /// A switch that has moved no key.
+    pub fn new(store: RedisStore) -> Self {
+        Self { store, was_done: false, keys: 0, pause_ms: 0, groups: Vec::new(), notes: Vec::new() }
+    }
+}
+
+/// Keys of one database that a switch treats alike.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct KeyGroup {
+    /// `copy` to the cluster; or `create`, `overwrite`, `delete` or `leave` at the old Redis.
+    pub action: String,
+    /// Their database.
+    pub database: u32,
+    /// Whether they expire. Keys that do not are counters, or may be data.
+    pub has_ttl: bool,
+    /// How many they are.
+    pub count: u64,
+    /// The first names, shortened and escaped.
+    pub examples: Vec<String>,
+}
+
+impl KeyGroup {
+    /// An empty group.
+    pub fn new(action: &str, database: u32, has_ttl: bool) -> Self {
+        Self { action: action.into(), database, has_ttl, count: 0, examples: Vec::new() }
+    }
+}
+
+/// What a hand-back does with the cluster's copy of a key that has gone from the old Redis.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum MissingKeys {
+    /// Redis has lost the key, and gets it back.
+    Write,
+    /// A program has deleted the key, and it stays deleted.
+    Drop,
+}
+
+impl FieldValue for Option<MissingKeys> {}
 
 request_body! {
     /// Body of `POST /v1/redis/take-over`.
-    #[derive(Eq)]
+    #[derive(Eq, Default)]
     TakeOverRequest {
         required {
-            /// The keys that move, in any database, as patterns of Redis' `SCAN`.
+            /// The keys that move, as patterns of Redis' `SCAN`.
             patterns: Vec<String> = PATTERNS,
         }
         optional {
@@ -101,16 +181,37 @@ request_body! {
             dry_run: bool = FLAG,
             /// How long to watch for programs that still write to the old Redis directly. The default is 2000.
             observe_ms: Option<u64> = OBSERVE,
+            /// The numbers of the databases whose keys move. The default is all.
+            databases: Value = DATABASE_LIST,
         }
     }
 
     /// Body of `POST /v1/redis/hand-back`.
-    #[derive(Eq)]
+    #[derive(Eq, Default)]
     HandBackRequest {
         optional {
             /// Accept a Redis at a new address. If the cluster forwards, the locks in the former one are lost.
             new_redis: bool = FLAG,
+            /// Only check, and say what would be written and deleted.
+            dry_run: bool = FLAG,
+            /// `write` or `drop` the keys that have gone from the old Redis since the take-over. The default is to refuse.
+            missing: Option<MissingKeys> = MISSING,
+            /// Overwrite and delete keys at Redis even where no record shows which store has changed them.
+            overwrite: bool = FLAG,
         }
+    }
+}
+
+impl TakeOverRequest {
+    /// `databases`, checked. None stands for all.
+    pub fn databases(&self) -> Result<Option<BTreeSet<u8>>, InvalidArgument> {
+        if self.databases.is_null() {
+            return Ok(None);
+        }
+        let number = |item: &Value| u8::try_from(u64::read(item).ok()?).ok().filter(|db| *db < DATABASES);
+        let items = self.databases.as_array().filter(|items| !items.is_empty());
+        let numbers = items.and_then(|items| items.iter().map(number).collect());
+        numbers.map(Some).ok_or_else(|| InvalidArgument::new("databases", DATABASE_LIST.kind))
     }
 }
 
@@ -118,16 +219,21 @@ impl Validate for TakeOverRequest {
     type Valid = Self;
 
     fn validate(self) -> Result<Self, InvalidArgument> {
-        let is_valid = |pattern: &String| (1..=PATTERN_LEN_MAX).contains(&pattern.len());
-        if !(1..=PATTERNS_MAX).contains(&self.patterns.len()) || !self.patterns.iter().all(is_valid) {
-            let what = format_args!("must have 1 to {PATTERNS_MAX} patterns of 1 to {PATTERN_LEN_MAX} bytes");
-            return Err(InvalidArgument::new("patterns", what));
-        }
-        if self.observe_ms > Some(OBSERVE_MS_MAX) {
-            return Err(InvalidArgument::new("observe_ms", OBSERVE.kind));
-        }
-        Ok(self)
+        check_take_over(&self.patterns, self.observe_ms)?;
+        self.databases().map(|_| self)
     }
+}
+
+pub(crate) fn check_take_over(patterns: &[String], observe_ms: Option<u64>) -> Result<(), InvalidArgument> {
+    let is_valid = |pattern: &String| (1..=PATTERN_LEN_MAX).contains(&pattern.len());
+    if !(1..=PATTERNS_MAX).contains(&patterns.len()) || !patterns.iter().all(is_valid) {
+        let what = format_args!("must have 1 to {PATTERNS_MAX} patterns of 1 to {PATTERN_LEN_MAX} bytes");
+        return Err(InvalidArgument::new("patterns", what));
+    }
+    if observe_ms > Some(OBSERVE_MS_MAX) {
+        return Err(InvalidArgument::new("observe_ms", OBSERVE.kind));
+    }
+    Ok(())
 }
 
 impl Validate for HandBackRequest {

@@ -25,7 +25,7 @@ use crate::time::lease::{Lease, LeaseRequest, LeaseSpan};
 use crate::time::timers::Timers;
 use crate::time::units::ClusterTime;
 use crate::time::wall_clock::WallClock;
-use crate::transactions::upstream::UpstreamState;
+use crate::transactions::upstream::{Originals, UpstreamState};
 use crate::values::access::AccessPolicy;
 use crate::values::caller::Usage;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, StorageId, Ticket};
@@ -65,6 +65,7 @@ pub(crate) struct ClusterState {
     pub(crate) access: AccessPolicy,
     pub(crate) prefixes: OwnedPrefixes,
     pub(crate) upstream: Arc<UpstreamState>,
+    pub(crate) originals: Originals,
     pub(crate) wall_clock: WallClock,
     /// See [`LockTable::reopens_since`].
     pub(crate) reopens_since: Option<u64>,

@@ -1,4 +1,4 @@
-//! The key space's log, outcomes and snapshot in versions 3 and 4. Once released, these bytes never change.
+//! The key space's log, outcomes and snapshot in versions 3 to 5. Once released, these bytes never change.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
 
@@ -6,7 +6,7 @@ use holdfast_core::keys::{
     Author, CallId, Change, Draft, Effect, End, Expiry, Found, KEY_BYTES_DEFAULT, Key, Score, Step, TimeLeft,
     Transaction, TransactionId, Value,
 };
-use holdfast_core::upstream::{Phase, Server, Traffic, Transition, UpstreamChange};
+use holdfast_core::upstream::{Fingerprint, Phase, Reach, Server, Traffic, Transition, UpstreamChange};
 use holdfast_core::{
     Batch, BatchEncoder, Caller, CallerName, ClusterTime, ClusterVersion, EncodedOp, LockName, LockTable, Op,
     Owner, Quota, SnapshotReader,
@@ -18,6 +18,9 @@ const SNAPSHOT: &[u8] = include_bytes!("fixtures/format-3-keys.snapshot");
 const LOG_4: &[u8] = include_bytes!("fixtures/format-4.log");
 const OUTCOMES_4: &[u8] = include_bytes!("fixtures/format-4.outcomes");
 const SNAPSHOT_4: &[u8] = include_bytes!("fixtures/format-4.snapshot");
+const LOG_5: &[u8] = include_bytes!("fixtures/format-5-move.log");
+const OUTCOMES_5: &[u8] = include_bytes!("fixtures/format-5-move.outcomes");
+const SNAPSHOT_5: &[u8] = include_bytes!("fixtures/format-5-move.snapshot");
 
 fn empty() -> LockTable {
     LockTable::default().at_version(ClusterVersion::THIRD)
@@ -135,6 +138,29 @@ fn history_4() -> Batch {
     Batch { now: ClusterTime(100), ops }
 }
 
+/// A take-over with a record, and a change of its key.
+fn history_5() -> Batch {
+    let set = || every_effect().remove(0);
+    let transitions = [
+        Transition::Forward(Server { id: "run".into(), addresses: ["old:6379".into()].into() }),
+        Transition::DrainWithRecord { patterns: vec!["s*".into()], databases: Some([0, 3].into()) },
+        Transition::Seal,
+        Transition::ImportWithRecord {
+            steps: vec![Step { effect: set(), has_looked: true }],
+            bytes_max: 1_000,
+            originals: vec![(key("string"), Fingerprint { digest: [7; 16], expires_unix_ms: Some(90_000) })],
+        },
+        Transition::TakeOver,
+    ];
+    let mut ops = vec![Op::RaiseVersion { to: ClusterVersion::FIFTH }];
+    for (replaces, transition) in (0..).zip(transitions) {
+        ops.push(Op::ChangeUpstream(Box::new(UpstreamChange { replaces, id: 9, transition })));
+    }
+    ops.push(Op::NoteReach(Box::new(Reach { databases: [3].into(), channels: ["news".into()].into() })));
+    ops.push(Op::Transact(transaction(1, empty().draft(ClusterTime(90), KEY_BYTES_DEFAULT), vec![set()])));
+    Batch { now: ClusterTime(100), ops }
+}
+
 /// The log, the outcomes and the snapshot.
 fn written(history: &Batch) -> [Vec<u8>; 3] {
     let (mut table, mut log) = (empty(), BatchEncoder::new(history.now));
@@ -159,6 +185,18 @@ fn snapshot_of(table: &LockTable) -> Vec<u8> {
 fn the_key_space_is_written_as_it_always_was() {
     assert_eq!(written(&history()), [LOG, OUTCOMES, SNAPSHOT]);
     assert_eq!(written(&history_4()), [LOG_4, OUTCOMES_4, SNAPSHOT_4]);
+    assert_eq!(written(&history_5()), [LOG_5, OUTCOMES_5, SNAPSHOT_5]);
+}
+
+#[test]
+fn version_5_keeps_the_record_of_a_take_over() {
+    for table in replayed_and_restored(LOG_5, SNAPSHOT_5) {
+        assert_eq!(snapshot_of(&table), SNAPSHOT_5);
+        let extras = &table.upstream().extras;
+        assert_eq!(extras.record.as_ref().unwrap().databases, Some([0, 3].into()));
+        assert_eq!(extras.reach.channels, ["news".into()].into());
+        assert!(table.originals()[&key("string")].is_changed);
+    }
 }
 
 #[test]
@@ -190,7 +228,7 @@ fn a_log_and_a_snapshot_keep_their_keys() {
 
 #[test]
 fn a_log_with_a_damaged_byte_never_panics_the_rules() {
-    let positions = [LOG, LOG_4].into_iter().flat_map(|log| (0..log.len()).map(move |at| (log, at)));
+    let positions = [LOG, LOG_4, LOG_5].into_iter().flat_map(|log| (0..log.len()).map(move |at| (log, at)));
     for (mut log, at, flip) in
         positions.flat_map(|(log, at)| [1, 2, 0x40, 0x80].map(|flip| (log.to_vec(), at, flip)))
     {

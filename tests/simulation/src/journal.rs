@@ -250,6 +250,7 @@ fn show_op(op: &Op) -> String {
         | Op::SetEpoch { .. }
         | Op::ChangeUpstream(_)
         | Op::NoteTraffic(_)
+        | Op::NoteReach(_)
         | Op::Unreserve(_)
         | Op::AcquireWithOptions(_)
         | Op::ReleaseDone { .. }

@@ -4,8 +4,9 @@ use std::future::ready;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use holdfast_core::ClusterVersion;
 use holdfast_core::keys::{Change, Draft, Effect, End, Found, KEY_BYTES_DEFAULT, Key, Step, Value};
-use holdfast_core::upstream::{Phase, Server, Transition};
+use holdfast_core::upstream::{Fingerprint, Phase, Server, Transition};
 use holdfast_replica::requests::{CallFailure, Consistency, KeyCall, Replica, TransactFailure, Unanswered};
 
 use crate::coverage::saw;
@@ -58,12 +59,20 @@ impl OldRedis {
     }
 
     async fn take_over(&self, replica: &Replica<SimRuntime>, mut revision: u64) -> Option<()> {
-        revision = step(replica, revision, Transition::Drain(vec!["*".into()])).await?;
+        let has_record = replica.cluster_version() >= ClusterVersion::FIFTH;
+        let patterns = vec!["*".into()];
+        let drain = if has_record { Transition::DrainWithRecord { patterns, databases: None } } else { Transition::Drain(patterns) };
+        revision = step(replica, revision, drain).await?;
         revision = step(replica, revision, Transition::Seal).await?;
         for tokens in self.call(|content| content.increments.clone()).await.chunks(100) {
             let steps = tokens.iter().map(|token| Step { effect: push(token), has_looked: false }).collect();
-            revision =
-                step(replica, revision, Transition::Import { steps, bytes_max: KEY_BYTES_DEFAULT }).await?;
+            let import = if has_record {
+                let originals = vec![(key(), Fingerprint { digest: [0; 16], expires_unix_ms: None })];
+                Transition::ImportWithRecord { steps, bytes_max: KEY_BYTES_DEFAULT, originals }
+            } else {
+                Transition::Import { steps, bytes_max: KEY_BYTES_DEFAULT }
+            };
+            revision = step(replica, revision, import).await?;
         }
         step(replica, revision, Transition::TakeOver).await?;
         saw("a take-over");
@@ -74,9 +83,13 @@ impl OldRedis {
         let marker = below(u64::MAX);
         self.call(|content| content.marker = marker).await;
         revision = step(replica, revision, Transition::HandBack(server())).await?;
-        let read = replica.read(Consistency::Linearizable, |table, now| increments(&mut table.draft(now, 0)));
-        let own = read.await.ok()?;
-        self.call(|content| (content.marker == marker).then(|| content.increments = own)).await?;
+        let read = replica.read(Consistency::Linearizable, |table, now| {
+            let is_changed = table.originals().get(&key()).is_none_or(|original| original.is_changed);
+            is_changed.then(|| increments(&mut table.draft(now, 0)))
+        });
+        if let Some(own) = read.await.ok()? {
+            self.call(|content| (content.marker == marker).then(|| content.increments = own)).await?;
+        }
         step(replica, revision, Transition::Forward(server())).await?;
         saw("a hand-back");
         Some(())

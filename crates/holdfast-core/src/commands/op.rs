@@ -7,7 +7,7 @@ use crate::time::hold_options::HoldOptions;
 use crate::time::units::{ClusterTime, Ttl, Wait};
 use crate::transactions::effect::Effect;
 use crate::transactions::transaction::{CallId, Transaction};
-use crate::transactions::upstream::{Traffic, UpstreamChange};
+use crate::transactions::upstream::{Reach, Traffic, UpstreamChange};
 use crate::values::access::AccessText;
 use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
@@ -235,6 +235,8 @@ pub enum Op {
     ChangeUpstream(Box<UpstreamChange>),
     /// Add to what has passed through to the upstream.
     NoteTraffic(Box<Traffic>),
+    /// Add to where the forwarded commands have written.
+    NoteReach(Box<Reach>),
 }
 
 /// The refusals that a node has answered from its own state since its last report.
@@ -362,8 +364,9 @@ impl Op {
             | Self::SetPrefixes { .. } => ClusterVersion::THIRD,
             Self::TransactWithQuota { .. }
             | Self::SetEpoch { .. }
-            | Self::ChangeUpstream(_)
             | Self::NoteTraffic(_) => ClusterVersion::FOURTH,
+            Self::ChangeUpstream(change) => change.transition.since(),
+            Self::NoteReach(_) => ClusterVersion::FIFTH,
         }
     }
 

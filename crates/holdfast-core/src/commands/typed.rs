@@ -8,7 +8,7 @@ use crate::commands::op::{Op, RefusalReport, Run, SessionRef};
 use crate::commands::outcome::{Answer, Grant, ManyGrant, Rejection, SessionGrant};
 use crate::events::event::Intervention;
 use crate::time::units::Ttl;
-use crate::transactions::upstream::Traffic;
+use crate::transactions::upstream::{Reach, Traffic};
 use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, Fence, SessionId, SessionKey};
 use crate::values::lock_list::{LockList, Place};
@@ -213,5 +213,12 @@ command! {
     /// Adds to what has passed through to the upstream.
     NoteTraffic { traffic: Traffic } -> ();
     op: Op::NoteTraffic(Box::new(traffic));
+    reply: Answer::Done => ();
+}
+
+command! {
+    /// Adds to where the forwarded commands have written.
+    NoteReach { reach: Reach } -> ();
+    op: Op::NoteReach(Box::new(reach));
     reply: Answer::Done => ();
 }

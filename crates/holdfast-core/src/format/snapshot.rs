@@ -28,7 +28,7 @@ use crate::time::units::ClusterTime;
 use crate::time::wall_clock::WallClock;
 use crate::transactions::entry::{Entry, EntryExtras};
 use crate::transactions::key::Key;
-use crate::transactions::upstream::UpstreamState;
+use crate::transactions::upstream::{Original, Originals, UpstreamExtras, UpstreamState};
 use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, ClusterId, SessionId};
@@ -78,6 +78,10 @@ enum Record {
     Slowdown(Slowdown),
     /// From version 4 on, once it has changed.
     Upstream(Arc<UpstreamState>),
+    /// From version 5 on, after `Upstream` if that has extras.
+    UpstreamExtras(UpstreamExtras),
+    /// From version 5 on.
+    Original(Key, Original),
 }
 
 impl Record {
@@ -142,6 +146,7 @@ struct Body {
     access: Option<AccessPolicy>,
     prefixes: OwnedPrefixes,
     upstream: Arc<UpstreamState>,
+    originals: Originals,
     reopens_since: Option<u64>,
 }
 
@@ -178,6 +183,7 @@ enum Position {
     ForcedAfter(Option<SessionId>),
     HoldLimitsAfter(Option<CallerName>),
     KeysAfter(Option<Key>),
+    OriginalsAfter(Option<Key>),
     Trailer,
     End,
 }
@@ -245,7 +251,9 @@ impl SnapshotView {
             Position::HoldLimitsAfter(last) => write_after(piece, &body.hold_limits, last, Record::HoldLimit)
                 .map_or(Position::KeysAfter(None), |last| Position::HoldLimitsAfter(Some(last))),
             Position::KeysAfter(last) => write_after(piece, &body.keys, last, Record::of_key)
-                .map_or(Position::Trailer, |last| Position::KeysAfter(Some(last))),
+                .map_or(Position::OriginalsAfter(None), |last| Position::KeysAfter(Some(last))),
+            Position::OriginalsAfter(last) => write_after(piece, &body.originals, last, Record::Original)
+                .map_or(Position::Trailer, |last| Position::OriginalsAfter(Some(last))),
             Position::Trailer => {
                 if body.key_state != KeyState::default() {
                     write_record(piece, &Record::KeyState(body.key_state.clone()));
@@ -264,6 +272,9 @@ impl SnapshotView {
                 }
                 if *body.upstream != UpstreamState::default() {
                     write_record(piece, &Record::Upstream(body.upstream.clone()));
+                }
+                if body.upstream.extras != UpstreamExtras::default() {
+                    write_record(piece, &Record::UpstreamExtras(body.upstream.extras.clone()));
                 }
                 if let Some(access) = &body.access {
                     write_record(piece, &Record::Access(access.clone()));
@@ -337,6 +348,7 @@ impl LockTable {
             access: (self.cluster.version >= ClusterVersion::SECOND).then(|| self.cluster.access.clone()),
             prefixes: self.cluster.prefixes.clone(),
             upstream: self.cluster.upstream.clone(),
+            originals: self.cluster.originals.clone(),
         };
         SnapshotView { header, body, position: Position::Header }
     }

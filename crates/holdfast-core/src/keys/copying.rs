@@ -4,10 +4,16 @@ use crate::keys::draft::Draft;
 use crate::transactions::effect::Refusal;
 use crate::transactions::key::Key;
 use crate::transactions::transaction::Step;
+use crate::transactions::upstream::UpstreamState;
 use crate::transactions::value::Value;
 use crate::values::text::LockName;
 
 impl Draft {
+    /// The state of the move at the draft's revision.
+    pub fn upstream(&self) -> &UpstreamState {
+        &self.source.upstream
+    }
+
     /// Applies a step without the limits of one transaction, to see whether it fits. The draft is abandoned.
     pub fn rehearse(&mut self, step: &Step) -> Result<(), Refusal> {
         self.abandon();

@@ -18,6 +18,7 @@ use crate::transactions::effect::{Change, Effect, Refusal};
 use crate::transactions::entry::{Entry, Take};
 use crate::transactions::key::{DATABASES, Key};
 use crate::transactions::transaction::{ClockReading, Condition, Proposal, Step};
+use crate::transactions::upstream::UpstreamState;
 use crate::transactions::value::Value;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
@@ -68,6 +69,7 @@ pub(crate) struct Source {
     pub(crate) lens: [u32; DATABASES as usize],
     pub(crate) next_due: Option<ClusterTime>,
     pub(crate) bytes: u64,
+    pub(crate) upstream: Arc<UpstreamState>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +77,8 @@ struct Read {
     condition: Condition,
     /// The last command that has looked at the key.
     looked_in: Option<u32>,
+    /// The last command that has read it in any way.
+    read_in: u32,
 }
 
 /// What a read finds.
@@ -259,6 +263,14 @@ impl Draft {
         self.command += 1;
     }
 
+    /// The keys without a committed entry that the current command has read, or has written since its start. A key may
+    /// come several times.
+    pub fn absent_keys(&self, start: Checkpoint) -> impl Iterator<Item = &Key> {
+        let read = self.reads.iter().filter(|(_, read)| read.read_in == self.command).map(|(key, _)| key);
+        let written = self.effects_since(start).filter_map(Effect::key);
+        read.chain(written).filter(|key| !self.source.entries.contains_key(*key) && self.base().lock_in_use(key).is_none())
+    }
+
     /// The position to which [`Draft::roll_back`] returns.
     pub fn checkpoint(&self) -> Checkpoint {
         Checkpoint {
@@ -392,8 +404,9 @@ impl Draft {
             self.budget.count(work::of_bytes(READ_MEMORY_BYTES + key.name().len()));
             self.read_bytes += ITEM_BYTES + key.name().len();
             let version = committed.map(|entry| entry.version);
-            Read { condition: Condition { version, is_locked }, looked_in }
+            Read { condition: Condition { version, is_locked }, looked_in, read_in: self.command }
         });
+        read.read_in = self.command;
         read.condition.is_locked = read.condition.is_locked.or(is_locked);
         read.looked_in = looked_in.or(read.looked_in);
         found

@@ -119,6 +119,7 @@ impl LockTable {
             Op::SetEpoch { unix_ms } => self.set_epoch(*unix_ms),
             Op::ChangeUpstream(change) => self.change_upstream(change),
             Op::NoteTraffic(traffic) => self.note_traffic(traffic),
+            Op::NoteReach(reach) => self.note_reach(reach),
             Op::Unreserve(call) => self.unreserve(*call),
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
             Op::CountRefusals(report) => self.count_report(report),

@@ -146,6 +146,7 @@ impl LockTable {
         self.counters.fence = overlay.next_take.fence.0 - 1;
         self.report_dropped_lists(writes, overlay);
         for (key, entry, step) in writes {
+            self.mark_original_changed(key);
             let former = self.put_key(key, entry.clone());
             let take = former.as_ref().and_then(|former| former.take.as_ref());
             let fence = entry.as_ref().and_then(|entry| entry.fence());
@@ -197,6 +198,7 @@ impl LockTable {
     pub(crate) fn force_take(&mut self, name: &LockName, fence: Fence) -> bool {
         let key = self.keys.takes_named(name).find(|take| take.fence == fence).map(|take| take.key.clone());
         let Some(key) = key else { return false };
+        self.mark_original_changed(&key);
         self.remove_key(&key, Cause::Forced);
         true
     }

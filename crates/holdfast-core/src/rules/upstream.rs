@@ -8,13 +8,16 @@ use triomphe::Arc;
 use crate::commands::outcome::{Answer, Outcome};
 use crate::events::cause::Cause;
 use crate::rules::expiry::EXPIRIES_PER_ENTRY;
+use crate::rules::reseed::JUMP;
 use crate::table::LockTable;
+use crate::transactions::key::Key;
 use crate::transactions::transaction::{Author, Proposal, Step, Verdict};
 use crate::transactions::upstream::{
-    Phase, Server, Stage, TRAFFIC_NAMES_MAX, Traffic, Transition, UNSUPPORTED_MAX, UpstreamChange,
+    CHANNELS_MAX, Fingerprint, Original, Originals, Reach, TakeOverRecord, Phase, Server, Stage, TRAFFIC_NAMES_MAX, Traffic, Transition, UNSUPPORTED_MAX, UpstreamChange,
     UpstreamState,
 };
 use crate::values::owner::Owner;
+use crate::values::version::ClusterVersion;
 
 /// The owner of the takes that come from the upstream, which does not know their holders.
 const IMPORTED_OWNER: &str = "redis@upstream";
@@ -37,10 +40,29 @@ impl LockTable {
         self.upstream().phase.is_local()
     }
 
+    /// The keys that the take-over has copied, if it has a [`TakeOverRecord`].
+    pub fn originals(&self) -> &Originals {
+        &self.cluster.originals
+    }
+
+    /// Whether it forwards only because the cluster did from which it was restored. That one may have taken over later.
+    pub fn has_inherited_forwarding(&self) -> bool {
+        let is_restored = match self.upstream().extras.confirmed_in {
+            Some(cluster) => Some(cluster) != self.cluster.id,
+            // Below version 5, only the jump of the tickets shows a restore.
+            None => self.counters.ticket >= JUMP,
+        };
+        is_restored && matches!(self.upstream().phase, Phase::Forwarding | Phase::Draining | Phase::TakingOver)
+    }
+
     pub(crate) fn change_upstream(&mut self, change: &UpstreamChange) -> Outcome {
         if self.upstream().revision == change.replaces
             && let Some(phase) = self.make_transition(&change.transition)
         {
+            if phase == Phase::Forwarding {
+                self.cluster.originals = Originals::new();
+                self.upstream_mut().extras.record = None;
+            }
             let now = self.now;
             let state = self.upstream_mut();
             if state.phase != phase {
@@ -65,6 +87,9 @@ impl LockTable {
             (Transition::Decline, Phase::Unused) => Some(Phase::Declined),
             (Transition::Forward(_), Phase::Unused) if has_keys => None,
             (Transition::Forward(server), Phase::Unused | Phase::Forwarding | Phase::HandingBack) => {
+                if phase != Phase::Forwarding {
+                    self.confirm_upstream();
+                }
                 self.set_server(server);
                 Some(Phase::Forwarding)
             }
@@ -72,9 +97,17 @@ impl LockTable {
                 self.upstream_mut().patterns.clone_from(patterns);
                 Some(Phase::Draining)
             }
+            (Transition::DrainWithRecord { patterns, databases }, Phase::Forwarding) if !has_keys => {
+                self.begin_record(patterns, databases.clone());
+                Some(Phase::Draining)
+            }
             (Transition::Seal, Phase::Draining) => Some(Phase::TakingOver),
             (Transition::Import { steps, bytes_max }, Phase::TakingOver) => {
                 self.import(steps, *bytes_max).then_some(phase)
+            }
+            (Transition::ImportWithRecord { steps, bytes_max, originals }, Phase::TakingOver) => {
+                self.import(steps, *bytes_max).then(|| self.add_originals(originals))?;
+                Some(phase)
             }
             (Transition::TakeOver, Phase::TakingOver) => {
                 self.upstream_mut().tenure += 1;
@@ -96,10 +129,8 @@ impl LockTable {
                 Some(phase)
             }
             (Transition::Forget, _) if !phase.is_paused() => {
-                let traffic = &mut self.upstream_mut().traffic;
-                traffic.generation += 1;
-                traffic.names.clear();
-                traffic.unsupported.clear();
+                self.forget_traffic();
+                self.confirm_upstream();
                 Some(phase)
             }
             _ => None,
@@ -114,6 +145,48 @@ impl LockTable {
             add_up_to(&mut traffic.unsupported, &more.unsupported, UNSUPPORTED_MAX);
         }
         Ok(Answer::Done)
+    }
+
+    pub(crate) fn note_reach(&mut self, more: &Reach) -> Outcome {
+        let reach = &mut self.upstream_mut().extras.reach;
+        reach.databases.extend(&more.databases);
+        add_up_to(&mut reach.channels, &more.channels, CHANNELS_MAX);
+        Ok(Answer::Done)
+    }
+
+    /// Call it for each write or deletion of a key, and not for an expiry.
+    pub(super) fn mark_original_changed(&mut self, key: &Key) {
+        // A mutable look would copy what the map shares with snapshots.
+        if self.cluster.originals.get(key).is_some_and(|original| !original.is_changed) {
+            self.cluster.originals[key].is_changed = true;
+        }
+    }
+
+    fn begin_record(&mut self, patterns: &[String], databases: Option<BTreeSet<u8>>) {
+        let state = self.upstream_mut();
+        state.patterns = patterns.to_vec();
+        state.extras.record =
+            Some(TakeOverRecord { revision: state.revision, server: state.server.id.clone(), databases });
+    }
+
+    fn add_originals(&mut self, originals: &[(Key, Fingerprint)]) {
+        for (key, fingerprint) in originals {
+            self.cluster.originals.insert(key.clone(), Original { fingerprint: *fingerprint, is_changed: false });
+        }
+    }
+
+    fn forget_traffic(&mut self) {
+        let state = self.upstream_mut();
+        state.traffic.generation += 1;
+        state.traffic.names.clear();
+        state.traffic.unsupported.clear();
+        state.extras.reach = Reach::default();
+    }
+
+    fn confirm_upstream(&mut self) {
+        if self.cluster.version >= ClusterVersion::FIFTH {
+            self.upstream_mut().extras.confirmed_in = self.cluster.id;
+        }
     }
 
     fn set_server(&mut self, server: &Server) {

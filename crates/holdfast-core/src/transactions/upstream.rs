@@ -4,16 +4,21 @@
 
 use std::collections::BTreeSet;
 
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::time::units::ClusterTime;
-use crate::transactions::key::Blob;
+use crate::transactions::key::{Blob, Key};
 use crate::transactions::transaction::Step;
+use crate::values::ids::ClusterId;
+use crate::values::version::ClusterVersion;
 
 /// [`Traffic`] has at most so many names, and as many strays.
 pub const TRAFFIC_NAMES_MAX: usize = 4_096;
 /// It has at most so many unsupported features.
 pub const UNSUPPORTED_MAX: usize = 64;
+/// [`Reach`] has at most so many channels.
+pub const CHANNELS_MAX: usize = 8;
 
 /// The replicated state of a move.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +39,61 @@ pub struct UpstreamState {
     pub traffic: Traffic,
     /// The [`UpstreamChange::id`] of the last transition.
     pub last_change: u64,
+    /// Not part of this encoding: a snapshot has them beside it.
+    #[serde(skip)]
+    pub extras: UpstreamExtras,
+}
+
+/// What the state has from version 5 on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpstreamExtras {
+    /// Some from the start of a take-over that keeps [`Originals`] until the cluster forwards again.
+    pub record: Option<TakeOverRecord>,
+    /// Where the forwarded commands have written.
+    pub reach: Reach,
+    /// The cluster that has begun to forward, or in which an operator has last emptied the [`Traffic`].
+    pub confirmed_in: Option<ClusterId>,
+}
+
+/// Describes the take-over that the cluster's keys come from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TakeOverRecord {
+    /// The revision that its first transition has followed.
+    pub revision: u64,
+    /// The [`Server::id`] that it has copied from.
+    pub server: String,
+    /// The databases that it was limited to; none if it has copied from all.
+    pub databases: Option<BTreeSet<u8>>,
+}
+
+/// The keys that a take-over has copied. None is added afterwards.
+pub type Originals = OrdMap<Key, Original>;
+
+/// A key that a take-over has copied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Original {
+    /// What the upstream had.
+    pub fingerprint: Fingerprint,
+    /// Whether a client or an operator has written or deleted the cluster's copy. An expiry does not count.
+    pub is_changed: bool,
+}
+
+/// Enough of a key at the upstream to see whether it has changed there.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprint {
+    /// A hash of its type and its value.
+    pub digest: [u8; 16],
+    /// Its deadline on the upstream's own clock.
+    pub expires_unix_ms: Option<u64>,
+}
+
+/// Where forwarded commands have written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reach {
+    /// The databases of their keys.
+    pub databases: BTreeSet<u8>,
+    /// The first channels on which a `PUBLISH` has had a receiver.
+    pub channels: BTreeSet<Blob>,
 }
 
 /// Who answers.
@@ -86,7 +146,8 @@ pub struct Traffic {
     pub names: BTreeSet<Blob>,
     /// Descriptions of the commands and sizes that the port lacks.
     pub unsupported: BTreeSet<String>,
-    /// The database and the name of each key that was written at the upstream since the last take-over.
+    /// The database and the name of each key that was written at the upstream since the last take-over. Only
+    /// the program 0.4.0 notes them.
     pub strays: BTreeSet<(u32, Blob)>,
 }
 
@@ -129,8 +190,44 @@ pub enum Transition {
     Abort,
     /// Delete some of the keys that a hand-back or an aborted take-over has left.
     DropKeys,
-    /// Empty the [`Traffic`], except for its strays.
+    /// Empty the [`Traffic`], except for its strays, and the [`Reach`].
     Forget,
+    /// Like `Drain`, for a take-over that keeps [`Originals`].
+    DrainWithRecord {
+        /// The keys that move.
+        patterns: Vec<String>,
+        /// See [`TakeOverRecord::databases`].
+        databases: Option<BTreeSet<u8>>,
+    },
+    /// Like `Import`, after `DrainWithRecord`.
+    ImportWithRecord {
+        /// The writes.
+        steps: Vec<Step>,
+        /// The limit of all keys together.
+        bytes_max: u64,
+        /// The keys whose last write is among these.
+        originals: Vec<(Key, Fingerprint)>,
+    },
+}
+
+impl Transition {
+    /// The first cluster version that has it.
+    pub fn since(&self) -> ClusterVersion {
+        match self {
+            Self::Decline
+            | Self::Forward(_)
+            | Self::Drain(_)
+            | Self::Seal
+            | Self::Import { .. }
+            | Self::TakeOver
+            | Self::HandBack(_)
+            | Self::Prolong
+            | Self::Abort
+            | Self::DropKeys
+            | Self::Forget => ClusterVersion::FOURTH,
+            Self::DrainWithRecord { .. } | Self::ImportWithRecord { .. } => ClusterVersion::FIFTH,
+        }
+    }
 }
 
 /// The part of the state that each command needs.

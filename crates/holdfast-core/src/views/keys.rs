@@ -52,6 +52,7 @@ impl LockTable {
             lens: self.keys.lens,
             next_due: self.keys.next_due(),
             bytes: self.keys.bytes,
+            upstream: self.cluster.upstream.clone(),
         };
         Draft::new(source, now, bytes_max)
     }

@@ -1,10 +1,10 @@
 //! The move from Redis.
 
-use holdfast_core::keys::{Effect, Found, KEY_BYTES_DEFAULT, Step, Verdict};
-use holdfast_core::upstream::{Phase, Server, Transition, UpstreamChange};
-use holdfast_core::{Answer, Op};
+use holdfast_core::keys::{Change, Effect, Expiry, Found, KEY_BYTES_DEFAULT, Step, Verdict};
+use holdfast_core::upstream::{Fingerprint, Phase, Server, Transition, UpstreamChange};
+use holdfast_core::{Answer, ClusterId, ClusterVersion, Holds, LockTable, Op, Reseed};
 
-use crate::key_client::{key, restored, set, string, take};
+use crate::key_client::{key, restored, set, string, take, write};
 use crate::story::Story;
 
 fn server() -> Server {
@@ -24,6 +24,41 @@ impl Story {
 
     fn moves(&mut self, transition: Transition) -> bool {
         self.is_committed(self.table.upstream().revision, 1, transition)
+    }
+
+    fn forwarding_at(version: ClusterVersion) -> Self {
+        let mut story = Self { table: LockTable::default().at_version(version), ..Self::default() };
+        story.restore_as(1);
+        assert!(story.moves(Transition::Forward(server())));
+        story
+    }
+
+    fn restore_as(&mut self, cluster: u128) {
+        self.table = restored(&self.table);
+        let reseed = Reseed { cluster: ClusterId(cluster), since_unix_ms: 0, last_known_fence: None, holds: Holds::Kept };
+        self.table.reseed(&reseed).unwrap();
+        self.leader_does(0, Op::Reopen { unix_ms: 0 }).unwrap();
+    }
+
+    /// Each key is a lock with a TTL of a second.
+    fn taken_over_with_record(names: &[&str]) -> Self {
+        let mut story = Self::forwarding_at(ClusterVersion::FIFTH);
+        assert!(story.moves(Transition::DrainWithRecord { patterns: vec!["*".into()], databases: None }));
+        assert!(story.moves(Transition::Seal));
+        for name in names {
+            let effect = Effect::Write(key(name), Change::Set("token".into(), Expiry::AfterMs(1_000)));
+            assert!(story.moves(Transition::ImportWithRecord {
+                steps: vec![Step { effect, has_looked: true }],
+                bytes_max: KEY_BYTES_DEFAULT,
+                originals: vec![(key(name), Fingerprint { digest: [7; 16], expires_unix_ms: Some(1_000) })],
+            }));
+        }
+        assert!(story.moves(Transition::TakeOver));
+        story
+    }
+
+    fn has_changed(&self, name: &str) -> Option<bool> {
+        self.table.originals().get(&key(name)).map(|original| original.is_changed)
     }
 
     fn taking_over() -> Self {
@@ -86,4 +121,58 @@ fn a_repeated_transition_succeeds_again_and_counts_once() {
     assert!(story.is_committed(revision, 2, import("db")));
     assert!(story.is_committed(revision, 2, import("db")));
     assert_eq!(story.table.upstream().revision, revision + 1);
+}
+
+#[test]
+fn the_record_shows_writes_and_deletions_but_no_expiry_and_no_new_key() {
+    let mut story = Story::taken_over_with_record(&["renewed", "released", "expired"]);
+    story.writes(0, 1, "renewed", Change::Expire(Expiry::AfterMs(2_000)));
+    story.writes(0, 1, "released", Change::Delete);
+    story.writes(0, 1, "new", set("token"));
+    story.restore_as(2);
+    story.tick(5_000);
+    assert_eq!(story.found("expired"), Found::Absent);
+    assert_eq!(
+        ["renewed", "released", "expired", "new"].map(|name| story.has_changed(name)),
+        [Some(true), Some(true), Some(false), None]
+    );
+}
+
+#[test]
+fn the_record_outlasts_an_aborted_hand_back_and_ends_with_a_finished_one() {
+    let mut story = Story::taken_over_with_record(&["db"]);
+    for (end, has_record) in [(Transition::Abort, true), (Transition::Forward(server()), false)] {
+        assert!(story.moves(Transition::HandBack(server())));
+        assert!(story.moves(end));
+        assert_eq!(story.table.upstream().extras.record.is_some(), has_record);
+        assert_eq!(story.has_changed("db").is_some(), has_record);
+    }
+}
+
+#[test]
+fn a_restored_cluster_knows_that_it_has_inherited_forwarding_until_an_operator_confirms_it() {
+    assert!(!Story::taking_over().table.has_inherited_forwarding());
+    assert!(!Story::forwarding_at(ClusterVersion::FIFTH).table.has_inherited_forwarding());
+    for version in [ClusterVersion::FOURTH, ClusterVersion::FIFTH] {
+        let mut story = Story::forwarding_at(version);
+        story.restore_as(2);
+        story.table = story.table.at_version(ClusterVersion::FIFTH);
+        assert!(story.moves(Transition::Forward(server())));
+        assert!(story.table.has_inherited_forwarding());
+        assert!(story.moves(Transition::Forget));
+        assert!(!story.table.has_inherited_forwarding());
+    }
+}
+
+#[test]
+fn a_draft_names_the_absent_keys_of_its_current_command_alone() {
+    let mut draft = Story::taken_over_with_record(&["present"]).draft();
+    draft.get(&key("earlier"));
+    draft.get(&key("again"));
+    draft.begin_command();
+    let start = draft.checkpoint();
+    draft.peek(&key("again"));
+    write(&mut draft, "present", Change::Delete).unwrap();
+    write(&mut draft, "blind", set("token")).unwrap();
+    assert_eq!(Vec::from_iter(draft.absent_keys(start)), [&key("again"), &key("blind")]);
 }

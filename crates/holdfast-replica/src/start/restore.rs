@@ -79,6 +79,8 @@ pub struct Restored {
     pub counters: Vec<String>,
     /// The revision of the access policy that is in force again; 0 if the backup has none.
     pub access_revision: u64,
+    /// Whether the Redis port will forward to an old Redis.
+    pub will_forward: bool,
 }
 
 /// Why nothing was restored.
@@ -168,6 +170,7 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
         sessions: table.sessions_len(),
         counters: table.counter_names().map(|name| name.to_string()).collect(),
         access_revision: table.access().revision,
+        will_forward: table.has_inherited_forwarding(),
     })
 }
 

@@ -29,6 +29,10 @@ pub(super) fn complete(api: &mut Value) {
     schemas["AcquireManyRequest"]["properties"]["locks"]["uniqueItems"] = true.into();
     schemas["TakeOverRequest"]["properties"]["patterns"]["items"] =
         json!({"type": "string", "minLength": 1, "maxLength": 256});
+    let databases = &mut schemas["TakeOverRequest"]["properties"]["databases"];
+    databases["type"] = json!(["array", "null"]);
+    databases["minItems"] = 1.into();
+    databases["items"] = json!({"type": "integer", "minimum": 0, "maximum": 15});
     schemas["LockInfo"] = lock_info();
 }
 

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
+use holdfast_api::upstream::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
 
 use crate::http::{ApiResult, AppState, Call, Valid};
 
@@ -24,9 +24,9 @@ pub(super) async fn take_over_redis(
     Ok(Json(app.upstream.take_over(&call.context, request).await?))
 }
 
-/// Copies all keys to the old Redis, and forwards to it. It takes as long as its checks and the copy.
+/// Copies the changed keys to the old Redis, and forwards to it. It takes as long as its checks and the copy.
 #[utoipa::path(post, path = "/v1/redis/hand-back", request_body = HandBackRequest,
-    responses((status = OK, description = "The old Redis answers.", body = RedisSwitched)))]
+    responses((status = OK, description = "The old Redis answers, or a dry run has found no obstacle.", body = RedisSwitched)))]
 pub(super) async fn hand_back_redis(
     State(app): AppState,
     call: Call,

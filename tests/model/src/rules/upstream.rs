@@ -1,4 +1,4 @@
-//! The move from Redis in the model. It leaves out the server and the traffic, on which no outcome depends.
+//! The move from Redis in the model. It leaves out the server, the traffic and the record of a take-over, on which no outcome depends.
 
 use holdfast_core::keys::{Author, Step, Verdict};
 use holdfast_core::upstream::{Phase, Transition, UpstreamChange};
@@ -41,9 +41,9 @@ impl Model {
             Transition::Decline => phase == Phase::Unused,
             Transition::Forward(_) if phase == Phase::Unused => self.keys.is_empty(),
             Transition::Forward(_) => phase == Phase::Forwarding || phase == Phase::HandingBack,
-            Transition::Drain(_) => phase == Phase::Forwarding && self.keys.is_empty(),
+            Transition::Drain(_) | Transition::DrainWithRecord { .. } => phase == Phase::Forwarding && self.keys.is_empty(),
             Transition::Seal => phase == Phase::Draining,
-            Transition::Import { .. } | Transition::TakeOver => phase == Phase::TakingOver,
+            Transition::Import { .. } | Transition::ImportWithRecord { .. } | Transition::TakeOver => phase == Phase::TakingOver,
             Transition::HandBack(_) => self.upstream.lets_cluster_answer(),
             Transition::Prolong | Transition::Abort => is_paused,
             Transition::DropKeys => phase == Phase::Forwarding && !self.keys.is_empty(),
@@ -56,9 +56,9 @@ impl Model {
         match transition {
             Transition::Decline => *phase = Phase::Declined,
             Transition::Forward(_) => *phase = Phase::Forwarding,
-            Transition::Drain(_) => *before_pause = std::mem::replace(phase, Phase::Draining),
+            Transition::Drain(_) | Transition::DrainWithRecord { .. } => *before_pause = std::mem::replace(phase, Phase::Draining),
             Transition::Seal => *phase = Phase::TakingOver,
-            Transition::Import { steps, .. } => return self.import(steps),
+            Transition::Import { steps, .. } | Transition::ImportWithRecord { steps, .. } => return self.import(steps),
             Transition::TakeOver => *phase = Phase::TakenOver,
             Transition::HandBack(_) => *before_pause = std::mem::replace(phase, Phase::HandingBack),
             Transition::Abort if *before_pause == Phase::Unused => *phase = Phase::Declined,

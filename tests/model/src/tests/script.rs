@@ -417,6 +417,9 @@ impl Action {
             Self::SetEpoch { .. } | Self::Move { .. } if model.version.0 < 4 => {
                 Op::RaiseVersion { to: ClusterVersion::FOURTH }
             }
+            Self::Move { choice, .. } if model.version.0 < 5 && choice % 4 == 0 => {
+                Op::RaiseVersion { to: ClusterVersion::FIFTH }
+            }
             Self::Move { choice, import } => import.transition(model, *choice),
             Self::SetEpoch { unix_ms } => Op::SetEpoch { unix_ms: *unix_ms },
             Self::RecordWallClock { unix_ms } => Op::RecordWallClock { unix_ms: *unix_ms },

@@ -174,6 +174,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::Transact(_) | Op::TransactWithQuota { .. } | Op::SetEpoch { .. }
         | Op::ChangeUpstream(_)
         | Op::NoteTraffic(_)
+        | Op::NoteReach(_)
         | Op::Unreserve(_)
         | Op::RaiseVersion { .. } => Vec::new(),
     }

@@ -87,6 +87,8 @@ impl SnapshotReader {
             Record::Access(access) => body.access = Some(access),
             Record::Prefixes(prefixes) => body.prefixes = prefixes,
             Record::Upstream(upstream) => body.upstream = upstream,
+            Record::UpstreamExtras(extras) => Arc::make_mut(&mut body.upstream).extras = extras,
+            Record::Original(key, original) => drop(body.originals.insert(key, original)),
         }
         Ok(())
     }

@@ -38,6 +38,7 @@ pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<Lock
             access: body.access.unwrap_or_default(),
             prefixes: body.prefixes,
             upstream: body.upstream,
+            originals: body.originals,
             wall_clock: header.wall_clock,
             reopens_since: body.reopens_since,
         },

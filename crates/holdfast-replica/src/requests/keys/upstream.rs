@@ -57,7 +57,7 @@ impl<R: Runtime> Replica<R> {
         replaces: u64,
         transition: Transition,
     ) -> Result<Option<u64>, CallFailure> {
-        if matches!(transition, Transition::Import { .. }) {
+        if matches!(transition, Transition::Import { .. } | Transition::ImportWithRecord { .. }) {
             self.0.check_may_add_state()?;
         }
         let change = UpstreamChange { replaces, id: random_u128::<R>() as u64, transition };

@@ -56,6 +56,13 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
         );
     }
     warn_of_counters(&restored.counters);
+    if restored.will_forward {
+        note(
+            "warning: the Redis port will forward to the old Redis, as it did at the time of the backup. If there was a \
+             take-over since, that Redis has stale locks and counters, and fences will fall: restore a later backup, or SET \
+             each counter there above the highest fence that your store has seen, before clients connect",
+        );
+    }
     if args.output.json {
         return output::line(&restored_json(&args.data_dir, &restored).to_string());
     }
@@ -102,6 +109,7 @@ fn restored_json(folder: &std::path::Path, restored: &Restored) -> serde_json::V
         "waiters": restored.waiters,
         "sessions": restored.sessions,
         "access_revision": restored.access_revision,
+        "forwards_to_redis": restored.will_forward,
     })
 }
 

@@ -4,7 +4,7 @@ use holdfast_core::keys::{
     Author, Blob, CallId, Change, ClockReading, Condition, Effect, End, Expiry, KEY_BYTES_DEFAULT, Key,
     Proposal, Score, Step, Transaction, TransactionId,
 };
-use holdfast_core::upstream::{Server, Transition, UpstreamChange};
+use holdfast_core::upstream::{Fingerprint, Server, Transition, UpstreamChange};
 use holdfast_core::{ClusterTime, Op, Owner};
 use proptest::prelude::*;
 
@@ -43,6 +43,15 @@ impl Planned {
             Transition::Abort,
             Transition::DropKeys,
         ];
+        if model.version.0 >= 5 {
+            let fingerprint = Fingerprint { digest: [1; 16], expires_unix_ms: None };
+            let keys = self.steps.iter().filter_map(|step| step.effect.key());
+            let originals = keys.map(|key| (key.clone(), fingerprint)).collect();
+            all.extend([
+                Transition::DrainWithRecord { patterns: vec!["*".into()], databases: None },
+                Transition::ImportWithRecord { steps: self.steps.clone(), bytes_max: KEY_BYTES_DEFAULT, originals },
+            ]);
+        }
         if choice < 200 {
             all.extend([Transition::Prolong, Transition::Forget]);
         } else {
