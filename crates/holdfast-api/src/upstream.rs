@@ -137,7 +137,7 @@ impl RedisSwitched {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct KeyGroup {
-    /// `copy` to the cluster; or `create`, `overwrite`, `delete` or `leave` at the old Redis.
+    /// `copy` to the cluster; `create`, `overwrite`, `delete` or `leave` at the old Redis; or `drop`, if only the cluster has them.
     pub action: String,
     /// Their database.
     pub database: u32,

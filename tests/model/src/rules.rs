@@ -172,7 +172,9 @@ impl Model {
             }
             Op::ForceRelease { .. } | Op::ForceLeave { .. } => self.intervene(op),
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
-            Op::Reopen { .. } | Op::CountRefusals(_) | Op::NoteTraffic(_) | Op::NoteReach(_) => Ok(Answer::Done),
+            Op::Reopen { .. } | Op::CountRefusals(_) | Op::NoteTraffic(_) | Op::NoteReach(_) => {
+                Ok(Answer::Done)
+            }
             Op::ChangeUpstream(change) => self.change_upstream(change),
             Op::RecordWallClock { unix_ms } => self.record_wall_clock(*unix_ms),
             Op::Transact(transaction) => self.transact(transaction, None),

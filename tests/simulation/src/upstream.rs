@@ -61,7 +61,11 @@ impl OldRedis {
     async fn take_over(&self, replica: &Replica<SimRuntime>, mut revision: u64) -> Option<()> {
         let has_record = replica.cluster_version() >= ClusterVersion::FIFTH;
         let patterns = vec!["*".into()];
-        let drain = if has_record { Transition::DrainWithRecord { patterns, databases: None } } else { Transition::Drain(patterns) };
+        let drain = if has_record {
+            Transition::DrainWithRecord { patterns, databases: None }
+        } else {
+            Transition::Drain(patterns)
+        };
         revision = step(replica, revision, drain).await?;
         revision = step(replica, revision, Transition::Seal).await?;
         for tokens in self.call(|content| content.increments.clone()).await.chunks(100) {

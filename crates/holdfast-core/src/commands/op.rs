@@ -362,9 +362,9 @@ impl Op {
             | Self::ForceEndSession { .. }
             | Self::CountRefusals(_)
             | Self::SetPrefixes { .. } => ClusterVersion::THIRD,
-            Self::TransactWithQuota { .. }
-            | Self::SetEpoch { .. }
-            | Self::NoteTraffic(_) => ClusterVersion::FOURTH,
+            Self::TransactWithQuota { .. } | Self::SetEpoch { .. } | Self::NoteTraffic(_) => {
+                ClusterVersion::FOURTH
+            }
             Self::ChangeUpstream(change) => change.transition.since(),
             Self::NoteReach(_) => ClusterVersion::FIFTH,
         }

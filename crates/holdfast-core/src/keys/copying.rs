@@ -20,12 +20,15 @@ impl Draft {
         self.overlay.apply(self.source.base(), step, |_, _| {})
     }
 
-    /// All committed keys, each with its value and the rest of its TTL in milliseconds.
-    pub fn stored(&self) -> impl Iterator<Item = (&Key, &Value, Option<u64>)> {
-        self.source.entries.iter().map(|(key, entry)| {
-            let left_ms = entry.deadline().map(|deadline| deadline.since(self.overlay.now).max(1));
-            (key, &entry.value, left_ms)
-        })
+    /// All committed keys.
+    pub fn stored_keys(&self) -> impl Iterator<Item = &Key> {
+        self.source.entries.keys()
+    }
+
+    /// A committed key's value, and the rest of its TTL in milliseconds.
+    pub fn stored(&self, key: &Key) -> Option<(&Value, Option<u64>)> {
+        let entry = self.source.entries.get(key)?;
+        Some((&entry.value, entry.deadline().map(|deadline| deadline.since(self.overlay.now).max(1))))
     }
 
     /// All locks that are held or waited for over HTTP.

@@ -268,7 +268,8 @@ impl Draft {
     pub fn absent_keys(&self, start: Checkpoint) -> impl Iterator<Item = &Key> {
         let read = self.reads.iter().filter(|(_, read)| read.read_in == self.command).map(|(key, _)| key);
         let written = self.effects_since(start).filter_map(Effect::key);
-        read.chain(written).filter(|key| !self.source.entries.contains_key(*key) && self.base().lock_in_use(key).is_none())
+        read.chain(written)
+            .filter(|key| !self.source.entries.contains_key(*key) && self.base().lock_in_use(key).is_none())
     }
 
     /// The position to which [`Draft::roll_back`] returns.

@@ -13,8 +13,8 @@ use crate::table::LockTable;
 use crate::transactions::key::Key;
 use crate::transactions::transaction::{Author, Proposal, Step, Verdict};
 use crate::transactions::upstream::{
-    CHANNELS_MAX, Fingerprint, Original, Originals, Reach, TakeOverRecord, Phase, Server, Stage, TRAFFIC_NAMES_MAX, Traffic, Transition, UNSUPPORTED_MAX, UpstreamChange,
-    UpstreamState,
+    CHANNELS_MAX, Fingerprint, Original, Originals, Phase, Reach, Server, Stage, TRAFFIC_NAMES_MAX,
+    TakeOverRecord, Traffic, Transition, UNSUPPORTED_MAX, UpstreamChange, UpstreamState,
 };
 use crate::values::owner::Owner;
 use crate::values::version::ClusterVersion;
@@ -52,7 +52,8 @@ impl LockTable {
             // Below version 5, only the jump of the tickets shows a restore.
             None => self.counters.ticket >= JUMP,
         };
-        is_restored && matches!(self.upstream().phase, Phase::Forwarding | Phase::Draining | Phase::TakingOver)
+        is_restored
+            && matches!(self.upstream().phase, Phase::Forwarding | Phase::Draining | Phase::TakingOver)
     }
 
     pub(crate) fn change_upstream(&mut self, change: &UpstreamChange) -> Outcome {
@@ -171,7 +172,9 @@ impl LockTable {
 
     fn add_originals(&mut self, originals: &[(Key, Fingerprint)]) {
         for (key, fingerprint) in originals {
-            self.cluster.originals.insert(key.clone(), Original { fingerprint: *fingerprint, is_changed: false });
+            self.cluster
+                .originals
+                .insert(key.clone(), Original { fingerprint: *fingerprint, is_changed: false });
         }
     }
 

@@ -92,7 +92,7 @@ pub struct Fingerprint {
 pub struct Reach {
     /// The databases of their keys.
     pub databases: BTreeSet<u8>,
-    /// The first channels on which a `PUBLISH` has had a receiver.
+    /// The first channels that a `PUBLISH` has named.
     pub channels: BTreeSet<Blob>,
 }
 
@@ -205,7 +205,7 @@ pub enum Transition {
         steps: Vec<Step>,
         /// The limit of all keys together.
         bytes_max: u64,
-        /// The keys whose last write is among these.
+        /// Keys that these or earlier writes have completed.
         originals: Vec<(Key, Fingerprint)>,
     },
 }

@@ -35,7 +35,12 @@ impl Story {
 
     fn restore_as(&mut self, cluster: u128) {
         self.table = restored(&self.table);
-        let reseed = Reseed { cluster: ClusterId(cluster), since_unix_ms: 0, last_known_fence: None, holds: Holds::Kept };
+        let reseed = Reseed {
+            cluster: ClusterId(cluster),
+            since_unix_ms: 0,
+            last_known_fence: None,
+            holds: Holds::Kept,
+        };
         self.table.reseed(&reseed).unwrap();
         self.leader_does(0, Op::Reopen { unix_ms: 0 }).unwrap();
     }

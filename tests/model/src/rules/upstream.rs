@@ -41,9 +41,13 @@ impl Model {
             Transition::Decline => phase == Phase::Unused,
             Transition::Forward(_) if phase == Phase::Unused => self.keys.is_empty(),
             Transition::Forward(_) => phase == Phase::Forwarding || phase == Phase::HandingBack,
-            Transition::Drain(_) | Transition::DrainWithRecord { .. } => phase == Phase::Forwarding && self.keys.is_empty(),
+            Transition::Drain(_) | Transition::DrainWithRecord { .. } => {
+                phase == Phase::Forwarding && self.keys.is_empty()
+            }
             Transition::Seal => phase == Phase::Draining,
-            Transition::Import { .. } | Transition::ImportWithRecord { .. } | Transition::TakeOver => phase == Phase::TakingOver,
+            Transition::Import { .. } | Transition::ImportWithRecord { .. } | Transition::TakeOver => {
+                phase == Phase::TakingOver
+            }
             Transition::HandBack(_) => self.upstream.lets_cluster_answer(),
             Transition::Prolong | Transition::Abort => is_paused,
             Transition::DropKeys => phase == Phase::Forwarding && !self.keys.is_empty(),
@@ -56,9 +60,13 @@ impl Model {
         match transition {
             Transition::Decline => *phase = Phase::Declined,
             Transition::Forward(_) => *phase = Phase::Forwarding,
-            Transition::Drain(_) | Transition::DrainWithRecord { .. } => *before_pause = std::mem::replace(phase, Phase::Draining),
+            Transition::Drain(_) | Transition::DrainWithRecord { .. } => {
+                *before_pause = std::mem::replace(phase, Phase::Draining)
+            }
             Transition::Seal => *phase = Phase::TakingOver,
-            Transition::Import { steps, .. } | Transition::ImportWithRecord { steps, .. } => return self.import(steps),
+            Transition::Import { steps, .. } | Transition::ImportWithRecord { steps, .. } => {
+                return self.import(steps);
+            }
             Transition::TakeOver => *phase = Phase::TakenOver,
             Transition::HandBack(_) => *before_pause = std::mem::replace(phase, Phase::HandingBack),
             Transition::Abort if *before_pause == Phase::Unused => *phase = Phase::Declined,

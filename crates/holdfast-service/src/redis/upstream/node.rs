@@ -12,4 +12,3 @@ pub use self::health::{UPSTREAM_WARNINGS, UpstreamMetrics};
 pub(super) use self::members::{BEGIN_GENERATION, EXPLAIN, IS_READY, OBSERVE, Reports};
 pub(super) use self::state::Counted;
 pub use self::state::Upstream;
-pub(super) use self::traffic::kind_of;

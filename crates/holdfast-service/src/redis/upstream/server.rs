@@ -1,6 +1,7 @@
 //! Talks to the old Redis, with commands that a managed one allows.
 
 mod connect;
+mod content;
 mod link;
 mod patterns;
 mod reading;
@@ -8,8 +9,9 @@ mod watcher;
 mod writing;
 
 pub use self::connect::UpstreamConfig;
+pub(super) use self::content::{Content, DEADLINE_TOLERANCE_MS, score_of};
 pub(super) use self::link::{Command, Fault, Identity, Link, command};
-pub(super) use self::patterns::{Patterns, name_some};
-pub(super) use self::reading::{Content, Digest, RemoteKey, digests_command, parse_digests};
+pub(super) use self::patterns::{Patterns, name_some, printable};
+pub(super) use self::reading::{Digest, RemoteKey, digests_command, parse_digests};
 pub(super) use self::watcher::{Evidence, Watcher, Write};
-pub(super) use self::writing::Writer;
+pub(super) use self::writing::{MoveId, Receipts, Replacement, Writer};

@@ -3,9 +3,10 @@
 use std::time::{Duration, Instant};
 
 use clap::builder::FalseyValueParser;
-use clap::{Args, Subcommand};
-use holdfast_api::latest::{
-    ErrorCode, HandBackRequest, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest, Validate,
+use clap::{Args, Subcommand, ValueEnum};
+use holdfast_api::latest::{ErrorCode, Validate};
+use holdfast_api::upstream::{
+    HandBackRequest, MissingKeys, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
 };
 use holdfast_client::{Answer, CallError, Client};
 
@@ -22,7 +23,7 @@ pub(crate) enum RedisCommand {
     Status(CommonArgs),
     /// Move holds and counters from the old Redis, and let the cluster answer by itself
     TakeOver(TakeOverArgs),
-    /// Move all keys to the old Redis, and forward to it again
+    /// Write what the cluster has changed to the old Redis, and forward to it again
     HandBack(HandBackArgs),
     /// Forget which keys and commands have passed through, after the programs were changed
     Forget(CommonArgs),
@@ -38,10 +39,13 @@ pub(crate) struct CommonArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct TakeOverArgs {
-    /// The keys that move, in any database, such as 'lock:*'; can be repeated
+    /// The keys that move, such as 'lock:*'; can be repeated
     #[arg(long = "match", env = "HOLDFAST_MATCH", value_name = "PATTERN", required = true)]
     patterns: Vec<String>,
-    /// Only check, and say how long the pause will be
+    /// Only move keys of this database, 0 to 15; can be repeated [default: all]
+    #[arg(long = "db", env = "HOLDFAST_DB", value_name = "NUMBER", value_delimiter = ',', value_parser = clap::value_parser!(u8).range(0..16))]
+    databases: Vec<u8>,
+    /// Only check, and say which keys would move and how long the pause would be
     #[arg(long, env = "HOLDFAST_DRY_RUN", value_parser = FalseyValueParser::new())]
     dry_run: bool,
     /// How long to watch for programs that still use the old address, 0s to 1m
@@ -56,8 +60,25 @@ pub(crate) struct HandBackArgs {
     /// Accept a Redis at a new address; if the cluster forwards, the locks in the former one are lost
     #[arg(long, env = "HOLDFAST_NEW_REDIS", value_parser = FalseyValueParser::new())]
     new_redis: bool,
+    /// Only check, and say which keys would be written and deleted
+    #[arg(long, env = "HOLDFAST_DRY_RUN", value_parser = FalseyValueParser::new())]
+    dry_run: bool,
+    /// What to do with keys that have gone from the old Redis since the take-over [default: refuse]
+    #[arg(long, env = "HOLDFAST_MISSING", value_name = "ACTION")]
+    missing: Option<Missing>,
+    /// Overwrite and delete keys at Redis even where no record shows which store has changed them
+    #[arg(long, env = "HOLDFAST_OVERWRITE", value_parser = FalseyValueParser::new())]
+    overwrite: bool,
     #[command(flatten)]
     common: CommonArgs,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Missing {
+    /// Redis has lost or evicted them
+    Write,
+    /// Programs have deleted them
+    Drop,
 }
 
 pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
@@ -66,20 +87,30 @@ pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
         RedisCommand::Forget(args) => {
             answer(client(&args.client)?.forget_redis_traffic(), &args.output, status)
         }
-        RedisCommand::TakeOver(TakeOverArgs { patterns, dry_run, observe, common }) => {
-            let request = TakeOverRequest { patterns, dry_run, observe_ms: Some(observe.as_millis() as u64) };
+        RedisCommand::TakeOver(TakeOverArgs { patterns, databases, dry_run, observe, common }) => {
+            let databases = (!databases.is_empty()).then_some(databases).into();
+            let request = TakeOverRequest {
+                patterns,
+                databases,
+                dry_run,
+                observe_ms: Some(observe.as_millis() as u64),
+            };
             let request = request.validate().map_err(|error| {
                 let flag = if error.field == "patterns" { "--match" } else { "--observe" };
                 Failure::usage(format!("{flag} {}", error.what))
             })?;
             let text = if dry_run { checked } else { switched };
-            switch(&common, async |client| client.take_over_redis(&request).await, text)
+            switch(&common, async |client| client.take_over_redis_with(&request).await, text)
         }
-        RedisCommand::HandBack(HandBackArgs { new_redis, common }) => switch(
-            &common,
-            async |client| client.hand_back_redis(&HandBackRequest { new_redis }).await,
-            switched,
-        ),
+        RedisCommand::HandBack(HandBackArgs { new_redis, dry_run, missing, overwrite, common }) => {
+            let missing = missing.map(|missing| match missing {
+                Missing::Write => MissingKeys::Write,
+                Missing::Drop => MissingKeys::Drop,
+            });
+            let request = HandBackRequest { new_redis, dry_run, missing, overwrite };
+            let text = if dry_run { checked } else { switched };
+            switch(&common, async |client| client.hand_back_redis_with(&request).await, text)
+        }
     }
 }
 
@@ -132,7 +163,11 @@ fn checked(result: &RedisSwitched) -> String {
         return switched(result);
     }
     let RedisSwitched { keys, pause_ms, .. } = result;
-    format!("nothing stands in the way: {} would move, with a pause of about {pause_ms} ms", count(*keys))
+    format!(
+        "nothing stands in the way: {} would move, with a pause of about {pause_ms} ms{}",
+        count(*keys),
+        details(result)
+    )
 }
 
 fn switched(result: &RedisSwitched) -> String {
@@ -140,7 +175,30 @@ fn switched(result: &RedisSwitched) -> String {
     if result.was_done {
         return format!("nothing to do: already {store}");
     }
-    format!("moved {} with a pause of {} ms; now {store}", count(result.keys), result.pause_ms)
+    format!(
+        "moved {} with a pause of {} ms; now {store}{}",
+        count(result.keys),
+        result.pause_ms,
+        details(result)
+    )
+}
+
+/// The paragraphs after the first line.
+fn details(result: &RedisSwitched) -> String {
+    let mut rows = vec![print::row(["ACTION", "DATABASE", "TTL", "KEYS", "EXAMPLES"])];
+    for group in &result.groups {
+        let ttl = if group.has_ttl { "with" } else { "without" };
+        rows.push(print::row([
+            &group.action,
+            &group.database.to_string(),
+            ttl,
+            &group.count.to_string(),
+            &group.examples.join(" "),
+        ]));
+    }
+    let table = (!result.groups.is_empty()).then(|| print::table(&rows));
+    let notes = result.notes.iter().map(|note| format!("note: {note}"));
+    table.into_iter().chain(notes).map(|paragraph| format!("\n\n{paragraph}")).collect()
 }
 
 fn count(keys: u64) -> String {
@@ -155,6 +213,8 @@ fn status(status: &RedisStatus) -> String {
     } else {
         pairs.push(("keys seen", status.keys.join(" ")));
     }
+    pairs.push(("databases", Vec::from_iter(status.databases.iter().map(u32::to_string)).join(" ")));
+    pairs.extend(status.notes.iter().map(|note| ("note", note.clone())));
     pairs.extend(status.problems.iter().map(|problem| ("problem", problem.clone())));
     if status.problems.is_empty() {
         pairs.push(("problems", "none".into()));

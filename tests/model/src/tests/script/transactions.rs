@@ -49,7 +49,11 @@ impl Planned {
             let originals = keys.map(|key| (key.clone(), fingerprint)).collect();
             all.extend([
                 Transition::DrainWithRecord { patterns: vec!["*".into()], databases: None },
-                Transition::ImportWithRecord { steps: self.steps.clone(), bytes_max: KEY_BYTES_DEFAULT, originals },
+                Transition::ImportWithRecord {
+                    steps: self.steps.clone(),
+                    bytes_max: KEY_BYTES_DEFAULT,
+                    originals,
+                },
             ]);
         }
         if choice < 200 {

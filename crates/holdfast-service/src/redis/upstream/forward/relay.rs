@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use holdfast_core::keys::{Blob, Key};
+use holdfast_core::upstream::{CHANNELS_MAX, Reach};
 use holdfast_redis::{ErrorKind, Kind, REPLY_BYTES_MAX, Reply, ReplyError};
 use tokio::time::{Instant, timeout_at};
 
@@ -144,6 +146,7 @@ impl Router<'_> {
             timeout_at(pass.deadline, self.round_trip(&mut open.link, commands, pass.deadline)).await;
         let mut replies =
             round_trip.unwrap_or(Err(Fault::Timeout)).map_err(|fault| self.failure(&fault, trials))?;
+        let db = open.link.db;
         // The upstream may have changed its password.
         if replies.iter().all(|reply| reply.error_kind() != Some(ErrorKind::NoAuth)) {
             self.link = Some(open);
@@ -153,6 +156,7 @@ impl Router<'_> {
             self.note_changes(&observed, &replies.remove(0), &after);
         }
         self.upstream.confirm(pass.tenure, pass.deadline).await?;
+        let _ = timeout_at(pass.deadline, self.upstream.note_reach(reach_of(db, trials))).await;
         Ok(replies)
     }
 
@@ -231,5 +235,19 @@ impl Router<'_> {
                 None => observation.add_unverified(name),
             }
         }
+    }
+}
+
+fn reach_of(db: u32, trials: &[&Tried<'_>]) -> Reach {
+    let has_written = trials.iter().any(|tried| !tried.written.is_empty());
+    let published =
+        trials.iter().map(|tried| tried.request).filter(|request| request.command.name == "publish");
+    Reach {
+        databases: u8::try_from(db).into_iter().filter(|_| has_written).collect(),
+        channels: published
+            .map(|request| &request.args[1])
+            .take(CHANNELS_MAX)
+            .map(|name| Blob::new(&name[..name.len().min(Key::LEN_MAX)]))
+            .collect(),
     }
 }

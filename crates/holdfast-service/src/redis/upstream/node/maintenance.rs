@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use holdfast_core::ClusterVersion;
-use holdfast_core::command::NoteTraffic;
-use holdfast_core::upstream::{Phase, Server, Stage, Transition};
+use holdfast_core::command::{NoteReach, NoteTraffic};
+use holdfast_core::upstream::{CHANNELS_MAX, Phase, Reach, Server, Stage, Transition};
 use holdfast_redis::Protocol;
 use holdfast_replica::requests::Consistency;
 use tokio::time::sleep;
@@ -108,6 +108,21 @@ impl Upstream {
         let reports = self.reports(&BTreeSet::new()).await;
         let successor = reports.agreed_server(|address| server.addresses.contains(address))?;
         (!reports.has_one_reached(server)).then_some(successor.id)
+    }
+
+    /// Commits what the cluster does not know yet. After a failure, the next such command tries again.
+    pub(crate) async fn note_reach(&self, reach: Reach) {
+        if reach == Reach::default() || self.replica().cluster_version() < ClusterVersion::FIFTH {
+            return;
+        }
+        let is_known = self.replica().read(Consistency::Stale, |table, _| {
+            let Reach { databases, channels } = &table.upstream().extras.reach;
+            reach.databases.is_subset(databases)
+                && (channels.len() >= CHANNELS_MAX || reach.channels.is_subset(channels))
+        });
+        if is_known.await == Ok(false) {
+            let _ = self.replica().propose(NoteReach { reach }).await;
+        }
     }
 
     async fn commit_notes(&self) -> Infallible {

@@ -85,7 +85,6 @@ impl Reports {
     /// Adds what the members have not committed yet.
     pub(crate) fn complete(&self, mut traffic: Traffic) -> Traffic {
         for report in self.by_node.values() {
-            traffic.strays.extend(report.pending.strays.iter().cloned());
             if report.pending.generation == traffic.generation {
                 traffic.names.extend(report.pending.names.iter().cloned());
                 traffic.unsupported.extend(report.pending.unsupported.iter().cloned());

@@ -9,7 +9,7 @@ use holdfast_redis::Protocol;
 use tokio::time::{Instant, sleep};
 
 use super::state::Upstream;
-use crate::redis::upstream::server::{Evidence, Fault, Patterns, UpstreamConfig, Watcher, Write, name_some};
+use crate::redis::upstream::server::{Fault, Patterns, UpstreamConfig, Watcher, Write, name_some};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// Scans take at most this share of the upstream's time.
@@ -56,7 +56,7 @@ impl Upstream {
         }
         let Ok(state) = self.read_state().await else { return Ok(()) };
         let link = config.connect(Protocol::Resp3).await?;
-        let mut watcher = Watcher::start(link, Patterns(state.patterns), self.keys_max()).await?;
+        let mut watcher = Watcher::start(link, Patterns::of(&state), self.keys_max()).await?;
         let watched = self.replica().wait_for_stage(|stage| stage.phase == Phase::TakenOver).await;
         let mut writes = watcher.first_look().await?;
         self.local().strays.fault = None;
@@ -80,11 +80,6 @@ impl Upstream {
         let mut local = self.local();
         local.strays.count += names.len() as u64;
         local.strays.latest = Some((Instant::now(), named));
-        for write in writes {
-            if let Evidence::Value { db, .. } = write.evidence {
-                local.notes.add_stray(db, &write.name);
-            }
-        }
     }
 
     fn leads(&self) -> bool {

@@ -39,26 +39,16 @@ impl Notes {
         }
     }
 
-    pub(super) fn add_stray(&mut self, db: u32, name: &[u8]) {
-        if self.pending.strays.len() < TRAFFIC_NAMES_MAX && name.len() <= Key::LEN_MAX {
-            self.pending.strays.insert((db, Blob::new(name)));
-        }
-    }
-
-    /// Drops the notes of earlier generations. The strays belong to none, and stay.
+    /// Drops the notes of earlier generations.
     pub(super) fn begin_generation(&mut self, generation: u64) {
         if generation > self.pending.generation {
-            let strays = std::mem::take(&mut self.pending.strays);
-            *self = Self { pending: Traffic { generation, strays, ..Traffic::default() }, ..Self::default() };
+            *self = Self { pending: Traffic { generation, ..Traffic::default() }, ..Self::default() };
         }
     }
 
     /// Learns what the cluster knows already, and starts again when an operator has emptied that.
     pub(crate) fn follow(&mut self, committed: &Traffic) {
         self.begin_generation(committed.generation);
-        self.pending
-            .strays
-            .retain(|key| committed.strays.len() < TRAFFIC_NAMES_MAX && !committed.strays.contains(key));
         if committed.generation == self.pending.generation && committed.names.len() > self.committed_names {
             self.committed_names = committed.names.len();
             for name in &committed.names {
@@ -68,12 +58,12 @@ impl Notes {
     }
 
     pub(super) fn next_commit(&self) -> Option<Traffic> {
-        let Traffic { generation, names, unsupported, strays } = &self.pending;
-        (!names.is_empty() || !unsupported.is_empty() || !strays.is_empty()).then(|| Traffic {
+        let Traffic { generation, names, unsupported, .. } = &self.pending;
+        (!names.is_empty() || !unsupported.is_empty()).then(|| Traffic {
             generation: *generation,
             names: names.iter().take(NAMES_PER_COMMIT).cloned().collect(),
             unsupported: unsupported.clone(),
-            strays: strays.iter().take(NAMES_PER_COMMIT).cloned().collect(),
+            strays: BTreeSet::new(),
         })
     }
 
@@ -115,20 +105,6 @@ fn segments(name: &[u8]) -> impl Iterator<Item = &[u8]> {
     split.filter(|segment| !segment.is_empty())
 }
 
-/// A pattern for this name and those like it, such as `lock:*`.
-pub(crate) fn kind_of(name: &[u8]) -> String {
-    let mut pattern = String::new();
-    for letter in String::from_utf8_lossy(name).chars() {
-        match letter {
-            ':' | '/' => return format!("{pattern}{letter}*"),
-            '0'..='9' | '*' | '?' | '[' | '\\' | '\'' | char::REPLACEMENT_CHARACTER => return pattern + "*",
-            _ if letter.is_control() => return pattern + "*",
-            _ => pattern.push(letter),
-        }
-    }
-    pattern
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -147,25 +123,14 @@ mod tests {
     }
 
     #[test]
-    fn a_new_generation_keeps_the_strays_and_what_is_noted_before_the_node_applies_it() {
+    fn a_new_generation_keeps_what_is_noted_before_the_node_applies_it() {
         let mut notes = Notes::default();
         notes.add_unsupported("before");
-        notes.add_stray(0, b"lock:a");
         notes.begin_generation(1);
         notes.add_unsupported("after");
         for generation in [0, 1] {
             notes.follow(&Traffic { generation, ..Traffic::default() });
         }
         assert_eq!(notes.pending.unsupported, ["after".to_owned()].into());
-        assert_eq!(notes.pending.strays.len(), 1);
-    }
-
-    #[test]
-    fn a_kind_is_a_pattern_that_matches_its_name() {
-        for (name, kind) in
-            [(&b"lock:a:b"[..], "lock:*"), (b"job-17", "job-*"), (b"fence", "fence"), (b"a\xff", "a*")]
-        {
-            assert_eq!(kind_of(name), kind);
-        }
     }
 }

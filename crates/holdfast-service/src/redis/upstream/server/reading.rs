@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::keys::{DATABASES, ELEMENTS_MAX, VALUE_LEN_MAX};
+use holdfast_core::keys::{DATABASES, ELEMENTS_MAX, Key, VALUE_LEN_MAX};
 use holdfast_redis::{Reply, ReplyError};
 
 use super::connect::text_of;
+use super::content::Content;
 use super::link::{Command, Fault, Link, command};
-use super::patterns::Patterns;
+use super::patterns::{OWN_PREFIX, Patterns};
 
 /// One command looks at so many keys, and returns about so many bytes. The upstream serves nobody else meanwhile.
 const KEYS_PER_COMMAND: usize = 1_000;
@@ -24,13 +25,15 @@ pub(crate) struct RemoteKey {
     pub(crate) name: Bytes,
 }
 
-/// What a key holds.
-pub(crate) struct Content {
-    /// As `TYPE` names it.
-    pub(crate) kind: Bytes,
-    pub(crate) ttl_ms: Option<u64>,
-    /// The string, the elements, or pairs. Empty if the cluster lacks the type or the size.
-    pub(crate) items: Vec<Bytes>,
+impl RemoteKey {
+    pub(crate) fn of(key: &Key) -> Self {
+        Self { db: key.db().into(), name: Bytes::copy_from_slice(key.name()) }
+    }
+
+    /// None if the cluster cannot have it.
+    pub(crate) fn in_cluster(&self) -> Option<Key> {
+        Key::new(self.db.try_into().ok()?, &self.name).ok()
+    }
 }
 
 /// Enough of a key to see that it has changed.
@@ -66,9 +69,9 @@ impl Link {
         count_max: usize,
     ) -> Result<BTreeSet<RemoteKey>, Fault> {
         let mut keys = BTreeSet::new();
-        for db in self.databases().await? {
+        for db in self.databases().await?.into_iter().filter(|db| patterns.has_database(*db)) {
             self.select(db).await?;
-            for pattern in &patterns.0 {
+            for pattern in &patterns.globs {
                 self.scan_database(pattern, &mut keys, count_max).await?;
             }
         }
@@ -106,26 +109,51 @@ impl Link {
     ) -> Result<Vec<(RemoteKey, Content)>, Fault> {
         let Some(first) = keys.first() else { return Ok(Vec::new()) };
         let asked = keys.iter().take(KEYS_PER_COMMAND).take_while(|key| key.db == first.db);
-        let mut read = script(include_str!("read.lua"), asked.map(|key| key.name.clone()).collect());
-        read.extend([VALUE_LEN_MAX, ELEMENTS_MAX, BYTES_PER_COMMAND].map(|limit| limit.to_string().into()));
+        let mut read = looking_script(include_str!("read.lua"), asked.map(|key| key.name.clone()).collect());
+        read.push(BYTES_PER_COMMAND.to_string().into());
         self.select(first.db).await?;
         let reply = self.call(read).await?;
         let answered = keys.split_off(..reply.items().len()).filter(|answered| !answered.is_empty());
         let mut found = Vec::new();
         for (key, fields) in answered.ok_or(ReplyError::Malformed)?.iter().zip(reply.items()) {
-            let [Reply::Bulk(kind), Reply::Integer(ttl_ms), items] = fields.items() else {
+            let [
+                Reply::Bulk(kind),
+                Reply::Integer(ttl_ms),
+                Reply::Integer(now_ms),
+                items,
+                Reply::Bulk(stamp),
+            ] = fields.items()
+            else {
                 return Err(ReplyError::Malformed.into());
             };
             if *ttl_ms != ABSENT {
                 let content = Content {
                     kind: kind.clone(),
                     ttl_ms: u64::try_from(*ttl_ms).ok(),
+                    read_unix_ms: now_ms.unsigned_abs(),
                     items: strings(items),
+                    stamp: stamp.clone(),
                 };
                 found.push((key.clone(), content));
             }
         }
         Ok(found)
+    }
+
+    /// Runs the script of a take-over on as many keys as that gives it. A Redis with several shards refuses this.
+    pub(crate) async fn try_reading(&mut self) -> Result<(), Fault> {
+        let key = |number| RemoteKey { db: 0, name: format!("{OWN_PREFIX}probe:{number}").into() };
+        let keys = Vec::from_iter((0..KEYS_PER_COMMAND).map(key));
+        self.read_next(&mut &keys[..]).await.map(drop)
+    }
+
+    /// The upstream's time.
+    pub(crate) async fn unix_ms(&mut self) -> Result<u64, Fault> {
+        let time = self.call(command(&["TIME"])).await?;
+        match time.items().iter().map(|part| text_of(part).parse::<u64>()).collect::<Vec<_>>()[..] {
+            [Ok(seconds), Ok(micros)] => Ok(seconds.saturating_mul(1_000).saturating_add(micros / 1_000)),
+            _ => Err(ReplyError::Malformed.into()),
+        }
     }
 
     /// The digest of each key of one of the [`batches`]; none for a key that does not exist.
@@ -154,6 +182,13 @@ pub(crate) fn parse_digests(reply: &Reply) -> Vec<Option<Digest>> {
         _ => None,
     };
     reply.items().iter().map(digest).collect()
+}
+
+/// A script that may call `look`. Its own arguments begin with the third.
+pub(super) fn looking_script(text: &str, keys: Vec<Bytes>) -> Command {
+    let mut command = script(&[include_str!("look.lua"), text].concat(), keys);
+    command.extend([VALUE_LEN_MAX, ELEMENTS_MAX].map(|limit| limit.to_string().into()));
+    command
 }
 
 pub(super) fn script(text: &str, keys: Vec<Bytes>) -> Command {

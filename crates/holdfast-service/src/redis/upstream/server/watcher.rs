@@ -159,6 +159,7 @@ impl Watcher {
         // A report does not name the database.
         let mut databases = BTreeSet::from_iter(self.link.databases().await?);
         databases.extend(self.known_databases());
+        databases.retain(|db| self.patterns.has_database(*db));
         let mut keys = BTreeSet::new();
         for db in databases {
             keys.extend(reports.keys().map(|name| RemoteKey { db, name: name.clone() }));

@@ -1,155 +1,141 @@
 //! Writes the cluster's keys to the upstream.
 //!
 //! Each write checks a token there. So a node that was frozen in an earlier hand-back overwrites nothing of a later one.
+//! Each also leaves a receipt, by which the next hand-back tells the writes of an aborted one from those of programs.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_core::keys::{Blob, Value};
-use holdfast_redis::format_double;
+use holdfast_core::upstream::Fingerprint;
+use holdfast_redis::ReplyError;
 
-use super::connect::random_token;
-use super::link::{Command, Fault, Link, command};
-use super::patterns::OWN_PREFIX;
-use super::reading::{RemoteKey, batches, script, strings};
+use super::connect::{random_token, text_of};
+use super::content::Content;
+use super::link::{Fault, Link, command};
+use super::reading::{RemoteKey, looking_script, script, strings};
 
+const TOKEN_KEY: &str = "holdfast:move:token";
+/// A hash in each database.
+const RECEIPTS_KEY: &str = "holdfast:move:receipts";
+/// An aborted hand-back of the program 0.4.0 has left this key.
+const CLAIMS_KEY: &str = "holdfast:move:claims";
 /// The token goes by itself if its node dies.
 const TOKEN_TTL_S: &str = "3600";
-/// Redis refuses a deadline that overflows.
-const TTL_MS_MAX: u64 = 1 << 62;
-/// One script has about so many bytes. Each part of a command counts as if it were a little longer.
+/// One script has about so many bytes. Each argument counts as if it were a little longer.
 const SCRIPT_BYTES: usize = 512 << 10;
-const PART_BYTES: usize = 32;
-/// One command adds so many elements, or half as many pairs.
-const ITEMS_PER_COMMAND: usize = 256;
+const ARGUMENT_BYTES: usize = 32;
+
+/// A cluster's id, and the revision of its take-over. Receipts of other moves do not count.
+pub(crate) type MoveId = (u128, u64);
+/// What aborted hand-backs have written. None for a key that one has deleted.
+pub(crate) type Receipts = BTreeMap<RemoteKey, Option<Fingerprint>>;
+
+/// A write or a deletion, on the condition that the upstream's key is as it was read.
+pub(crate) struct Replacement {
+    key: RemoteKey,
+    stamp: Bytes,
+    content: Option<Content>,
+}
 
 pub(crate) struct Writer {
-    pub(crate) link: Link,
     token: String,
-    /// The commands that are not sent yet, and their database.
-    pending: Vec<Bytes>,
-    pending_bytes: usize,
-    db: u32,
+    id: MoveId,
 }
 
 impl Writer {
     /// Stops the writes of all earlier hand-backs.
-    pub(crate) async fn begin(mut link: Link) -> Result<Self, Fault> {
+    pub(crate) async fn begin(link: &mut Link, id: MoveId) -> Result<Self, Fault> {
         let token = random_token()?;
         link.select(0).await?;
-        link.call(command(&["SET", &token_key(), &token, "EX", TOKEN_TTL_S])).await?;
-        Ok(Self { link, token, pending: Vec::new(), pending_bytes: 0, db: 0 })
+        link.call(command(&["SET", TOKEN_KEY, &token, "EX", TOKEN_TTL_S])).await?;
+        Ok(Self { token, id })
     }
 
-    /// The keys that an unfinished hand-back has [claimed](Self::claim).
-    pub(crate) async fn claimed(&mut self) -> Result<BTreeSet<RemoteKey>, Fault> {
-        let mut keys = BTreeSet::new();
-        for db in self.link.databases().await? {
-            self.link.select(db).await?;
-            let names = self.link.call(command(&["SMEMBERS", &claims_key()])).await?;
-            keys.extend(strings(&names).into_iter().map(|name| RemoteKey { db, name }));
+    /// Returns the keys that were skipped, because they have changed since they were read.
+    pub(crate) async fn write(
+        &self,
+        link: &mut Link,
+        replacements: &[Replacement],
+    ) -> Result<Vec<RemoteKey>, Fault> {
+        link.select(0).await?;
+        let mut skipped = Vec::new();
+        let mut rest = replacements.iter().peekable();
+        while let Some(db) = rest.peek().map(|next| next.key.db) {
+            let mut write = looking_script(include_str!("write.lua"), vec![TOKEN_KEY.into()]);
+            write.extend(command(&[&self.token, &db.to_string(), RECEIPTS_KEY]));
+            let mut bytes = 0;
+            while let Some(next) = rest.next_if(|next| next.key.db == db && bytes < SCRIPT_BYTES) {
+                let arguments = next.arguments(self.id);
+                bytes += arguments.iter().map(|argument| ARGUMENT_BYTES + argument.len()).sum::<usize>();
+                write.extend(arguments);
+            }
+            skipped.extend(strings(&link.call(write).await?).into_iter().map(|name| RemoteKey { db, name }));
         }
-        Ok(keys)
+        Ok(skipped)
     }
 
-    /// The names of those of these sorted keys that exist.
-    pub(crate) async fn existing(&mut self, keys: &[RemoteKey]) -> Result<Vec<Bytes>, Fault> {
-        let mut names = Vec::new();
-        for batch in batches(keys) {
-            let digests = self.link.digests(batch).await?;
-            names.extend(
-                batch.iter().zip(digests).filter_map(|(key, digest)| digest.map(|_| key.name.clone())),
-            );
+    /// Removes the receipts and the token, once the upstream answers.
+    pub(crate) async fn finish(self, link: &mut Link) -> Result<(), Fault> {
+        let mut finish = script(include_str!("finish.lua"), vec![TOKEN_KEY.into()]);
+        finish.extend(command(&[&self.token, RECEIPTS_KEY, CLAIMS_KEY]));
+        finish.extend(link.databases().await?.iter().map(|db| db.to_string().into()));
+        link.select(0).await?;
+        link.call(finish).await.map(drop)
+    }
+}
+
+impl Link {
+    pub(crate) async fn receipts(&mut self, id: MoveId) -> Result<Receipts, Fault> {
+        let mut receipts = Receipts::new();
+        for db in self.databases().await? {
+            self.select(db).await?;
+            let mut cursor = Some("0".to_owned());
+            while let Some(from) = cursor {
+                let page = self.call(command(&["HSCAN", RECEIPTS_KEY, &from, "COUNT", "5000"])).await?;
+                let [next, pairs] = page.items() else { return Err(ReplyError::Malformed.into()) };
+                for [name, receipt] in strings(pairs).as_chunks().0 {
+                    if let Ok((writer, written)) = postcard::from_bytes::<(MoveId, _)>(receipt)
+                        && writer == id
+                    {
+                        receipts.insert(RemoteKey { db, name: name.clone() }, written);
+                    }
+                }
+                cursor = Some(text_of(next)).filter(|next| next != "0");
+            }
         }
-        Ok(names)
+        Ok(receipts)
+    }
+}
+
+impl Replacement {
+    pub(crate) fn new(key: RemoteKey, read: Option<&Content>, content: Option<Content>) -> Self {
+        // A copy, so that the reply with the key's value is freed.
+        let stamp = read.map(|read| Bytes::copy_from_slice(&read.stamp)).unwrap_or_default();
+        Self { key, stamp, content }
     }
 
-    /// Records that a key is a copy of the cluster's, although it matches no pattern.
-    pub(crate) async fn claim(&mut self, key: &RemoteKey) -> Result<(), Fault> {
-        self.add(key.db, vec!["SADD".into(), claims_key().into(), key.name.clone()]).await
-    }
-
-    pub(crate) async fn delete(&mut self, key: &RemoteKey) -> Result<(), Fault> {
-        self.add(key.db, vec!["DEL".into(), key.name.clone()]).await
-    }
-
-    pub(crate) async fn replace(
-        &mut self,
-        key: &RemoteKey,
-        value: &Value,
-        ttl_ms: Option<u64>,
-    ) -> Result<(), Fault> {
-        let (name, items) = creating_command(value);
-        if !matches!(value, Value::String(_)) {
-            self.delete(key).await?;
-        }
-        for items in items.chunks(ITEMS_PER_COMMAND) {
-            self.add(key.db, [&[name.into(), key.name.clone()], items].concat()).await?;
-        }
-        if let Some(ttl_ms) = ttl_ms {
-            // The same script sets the value and the TTL, so that no failure leaves a lock without one.
-            self.push(vec!["PEXPIRE".into(), key.name.clone(), ttl_ms.min(TTL_MS_MAX).to_string().into()]);
-        }
-        Ok(())
-    }
-
-    /// Returns when the upstream has made all writes so far.
-    pub(crate) async fn flush(&mut self) -> Result<(), Fault> {
-        let mut write = script(include_str!("write.lua"), vec![token_key().into()]);
-        write.extend(command(&[&self.token, &self.db.to_string()]));
-        write.append(&mut self.pending);
-        self.pending_bytes = 0;
-        self.link.select(0).await?;
-        self.link.call(write).await.map(drop)
-    }
-
-    /// Removes the claims and the token, once the upstream answers.
-    pub(crate) async fn finish(mut self) -> Result<(), Fault> {
-        for db in self.link.databases().await? {
-            self.add(db, command(&["DEL", &claims_key()])).await?;
-        }
-        self.add(0, command(&["DEL", &token_key()])).await?;
-        self.flush().await
-    }
-
-    async fn add(&mut self, db: u32, command: Command) -> Result<(), Fault> {
-        if db != self.db || self.pending_bytes >= SCRIPT_BYTES {
-            self.flush().await?;
-            self.db = db;
-        }
-        self.push(command);
-        Ok(())
-    }
-
-    fn push(&mut self, command: Command) {
-        self.pending_bytes += command.iter().map(|part| PART_BYTES + part.len()).sum::<usize>();
-        self.pending.push(command.len().to_string().into());
-        self.pending.extend(command);
+    /// As `write.lua` reads them.
+    fn arguments(&self, id: MoveId) -> Vec<Bytes> {
+        let content = self.content.as_ref();
+        let receipt =
+            postcard::to_allocvec(&(id, content.map(Content::fingerprint))).expect("it has an encoding");
+        let deadline =
+            content.and_then(Content::expires_unix_ms).map(|at| at.to_string()).unwrap_or_default();
+        let (name, items) = content.map(creating_command).unwrap_or_default();
+        let mut arguments = vec![self.key.name.clone(), self.stamp.clone(), receipt.into()];
+        arguments.extend(command(&[name, &deadline, &items.len().to_string()]));
+        arguments.extend(items);
+        arguments
     }
 }
 
 /// The command's name, and its arguments after the key.
-fn creating_command(value: &Value) -> (&'static str, Vec<Bytes>) {
-    let bytes = |blob: &Blob| Bytes::copy_from_slice(blob);
-    match value {
-        Value::String(string) => ("SET", vec![bytes(string)]),
-        Value::Hash(hash) => {
-            ("HSET", hash.iter().flat_map(|(field, value)| [bytes(field), bytes(value)]).collect())
-        }
-        Value::Set(set) => ("SADD", set.iter().map(bytes).collect()),
-        Value::SortedSet(set) => {
-            let pairs =
-                set.iter().flat_map(|(score, member)| [format_double(score.get()).into(), bytes(member)]);
-            ("ZADD", pairs.collect())
-        }
-        Value::List(list) => ("RPUSH", list.iter().map(bytes).collect()),
+fn creating_command(Content { kind, items, .. }: &Content) -> (&'static str, Vec<Bytes>) {
+    match &kind[..] {
+        b"hash" => ("HSET", items.clone()),
+        b"set" => ("SADD", items.clone()),
+        b"zset" => ("ZADD", items.iter().rev().cloned().collect()),
+        b"list" => ("RPUSH", items.clone()),
+        _ => ("SET", items.clone()),
     }
-}
-
-fn token_key() -> String {
-    format!("{OWN_PREFIX}token")
-}
-
-fn claims_key() -> String {
-    format!("{OWN_PREFIX}claims")
 }

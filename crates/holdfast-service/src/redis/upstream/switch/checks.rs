@@ -7,7 +7,8 @@ use holdfast_core::keys::Draft;
 use holdfast_core::upstream::Traffic;
 use tokio::time::{Instant, sleep};
 
-use crate::redis::upstream::node::{EXPLAIN, OBSERVE, Upstream, kind_of};
+use super::advice::patterns_for;
+use crate::redis::upstream::node::{EXPLAIN, OBSERVE, Upstream};
 use crate::redis::upstream::server::{Evidence, Fault, Patterns, Watcher, Write, name_some};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
@@ -18,7 +19,7 @@ const RECORDING_MARGIN: Duration = Duration::from_secs(10);
 /// A member records a write when its reply has come, so it is asked again.
 const EXPLANATION_ROUNDS: usize = 5;
 const WRITES_PER_QUESTION: usize = 500;
-const KINDS_NAMED_MAX: usize = 10;
+const PATTERNS_NAMED_MAX: usize = 10;
 
 pub(super) fn unsupported(traffic: &Traffic) -> Option<String> {
     let used = Vec::from_iter(traffic.unsupported.iter().cloned()).join("; ");
@@ -29,13 +30,13 @@ pub(super) fn unsupported(traffic: &Traffic) -> Option<String> {
 
 pub(super) fn unmatched(traffic: &Traffic, patterns: &Patterns) -> Option<String> {
     let names = traffic.names.iter().filter(|name| !patterns.matches(name));
-    let by_kind: BTreeMap<_, _> = names.map(|name| (kind_of(name), name)).collect();
+    let advised = patterns_for(names.clone());
     let flags: String =
-        by_kind.keys().take(KINDS_NAMED_MAX).map(|kind| format!(" --match '{kind}'")).collect();
+        advised.iter().take(PATTERNS_NAMED_MAX).map(|glob| format!(" --match '{glob}'")).collect();
     Some(format!(
         "keys have passed through that match no pattern: {}. If they belong to locks, add{flags}. Otherwise give them a \
          connection of their own to Redis, and run `holdfast redis forget`",
-        name_some(by_kind.values())?
+        name_some(names)?
     ))
 }
 
@@ -45,9 +46,10 @@ pub(super) fn held_over_http(
     patterns: &Patterns,
     is_key: impl Fn(&[u8]) -> bool,
 ) -> Option<String> {
-    let narrow = Patterns(patterns.0.iter().filter(|pattern| *pattern != "*").cloned().collect());
+    let mut narrow = patterns.clone();
+    narrow.globs.retain(|glob| glob != "*");
     let names = draft.all_locks_in_use().map(|name| name.as_str().as_bytes());
-    let held = name_some(names.filter(|name| narrow.matches(name) || is_key(name)))?;
+    let held = name_some(names.filter(|name| narrow.cover(0, name) || is_key(name)))?;
     Some(format!(
         "these names are held or waited for over HTTP: {held}. Repeat the command when they are free"
     ))

@@ -2,19 +2,30 @@
 
 use bytes::Bytes;
 use holdfast_core::keys::{
-    Blob, Change, DATABASES, EFFECTS_MAX, ELEMENTS_MAX, Effect, End, Expiry, Key, Score, Step,
+    Blob, Change, DATABASES, EFFECTS_MAX, ELEMENTS_MAX, Effect, End, Expiry, Key, Step,
     TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
 };
-use holdfast_redis::parse_integer;
+use holdfast_core::upstream::Fingerprint;
 
-use crate::redis::upstream::server::{Content, RemoteKey, name_some};
+use super::groups::Groups;
+use crate::redis::upstream::server::{Content, RemoteKey, name_some, score_of};
+
+/// The most bytes of a fingerprint in the log.
+const FINGERPRINT_BYTES: usize = 32;
 
 /// The writes of a take-over, in parts that fit into one entry of the log.
 #[derive(Default)]
 pub(super) struct Import {
-    pub(super) parts: Vec<Vec<Step>>,
+    pub(super) parts: Vec<Part>,
+    pub(super) groups: Groups,
     pub(super) keys: u64,
     last_part_bytes: usize,
+}
+
+#[derive(Default)]
+pub(super) struct Part {
+    pub(super) steps: Vec<Step>,
+    pub(super) originals: Vec<(Key, Fingerprint)>,
 }
 
 impl Import {
@@ -31,29 +42,31 @@ impl Import {
             Key::new(db, &remote.name).map_err(|error| cannot_move(&remote.name, &error.to_string()))?;
         let changes = changes_of(content).map_err(|why| cannot_move(&remote.name, &why))?;
         // The upstream does not know which keys are locks. Those that expire, and tokens, are shown as such.
-        let has_looked = content.ttl_ms.is_some()
-            || content.kind == "string" && parse_integer(&content.items[0]).is_none();
+        let has_looked = content.ttl_ms.is_some() || content.kind == "string" && content.count().is_none();
         for change in changes {
             self.make_room(key.name().len() + bytes_of(&change))
+                .steps
                 .push(Step { effect: Effect::Write(key.clone(), change), has_looked });
         }
+        self.make_room(key.name().len() + FINGERPRINT_BYTES).originals.push((key, content.fingerprint()));
+        self.groups.add("copy", remote, content);
         self.keys += 1;
         Ok(())
     }
 
-    fn make_room(&mut self, bytes: usize) -> &mut Vec<Step> {
+    fn make_room(&mut self, bytes: usize) -> &mut Part {
         self.last_part_bytes += bytes;
-        if self.parts.last().is_none_or(|part| part.len() == EFFECTS_MAX)
+        if self.parts.last().is_none_or(|part| part.steps.len() == EFFECTS_MAX)
             || self.last_part_bytes > TRANSACTION_BYTES_MAX / 2
         {
-            self.parts.push(Vec::new());
+            self.parts.push(Part::default());
             self.last_part_bytes = bytes;
         }
         self.parts.last_mut().expect("there is one now")
     }
 }
 
-fn changes_of(Content { kind, ttl_ms, items }: &Content) -> Result<Vec<Change>, String> {
+fn changes_of(Content { kind, ttl_ms, items, .. }: &Content) -> Result<Vec<Change>, String> {
     let blob = |bytes: &Bytes| Blob::new(bytes);
     let pairs = items.chunks_exact(2);
     // Redis keeps a key throughout the millisecond of its deadline.
@@ -78,10 +91,6 @@ fn changes_of(Content { kind, ttl_ms, items }: &Content) -> Result<Vec<Change>, 
     }
     changes.extend(ttl_ms.map(|_| Change::Expire(expiry)));
     Ok(changes)
-}
-
-fn score_of(text: &[u8]) -> Option<Score> {
-    Score::new(str::from_utf8(text).ok()?.parse().ok()?)
 }
 
 fn bytes_of(change: &Change) -> usize {

@@ -3,17 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_api::latest::{
-    HandBackRequest, LIST_LIMIT_DEFAULT, RedisNode, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
+use holdfast_api::latest::LIST_LIMIT_DEFAULT;
+use holdfast_api::upstream::{
+    HandBackRequest, RedisNode, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
 };
 use holdfast_core::upstream::Transition;
 
+use super::advice::{notes, patterns_for};
 use super::checks::unsupported;
 use super::pause::step;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
-use crate::redis::upstream::node::{BEGIN_GENERATION, Upstream, kind_of};
+use crate::redis::upstream::node::{BEGIN_GENERATION, Upstream};
+use crate::redis::upstream::server::Patterns;
 
 impl Upstream {
     /// Shows who answers, what has passed through, and what stands in the way.
@@ -29,13 +32,14 @@ impl Upstream {
     ) -> ServiceResult<RedisSwitched> {
         let work = || {
             context.audit_field("patterns", request.patterns.clone());
+            context.audit_field("databases", request.databases.clone());
             context.audit_field("dry_run", request.dry_run);
             Box::pin(self.check_and_take_over(request))
         };
         self.service.run(context, Operation::MoveRedis, Scope::Any, work).await
     }
 
-    /// Copies all keys to the upstream, which then answers.
+    /// Copies the keys that the cluster has changed to the upstream, which then answers.
     pub async fn hand_back(
         self: &Arc<Self>,
         context: &RequestContext,
@@ -43,6 +47,9 @@ impl Upstream {
     ) -> ServiceResult<RedisSwitched> {
         let work = || {
             context.audit_field("new_redis", request.new_redis);
+            context.audit_field("dry_run", request.dry_run);
+            context.audit_field("missing", serde_json::json!(request.missing));
+            context.audit_field("overwrite", request.overwrite);
             Box::pin(self.check_and_hand_back(request))
         };
         self.service.run(context, Operation::MoveRedis, Scope::Any, work).await
@@ -63,8 +70,7 @@ impl Upstream {
     async fn read_status(&self) -> ServiceResult<RedisStatus> {
         let reports = self.reports(&BTreeSet::new()).await;
         let state = self.read_state().await?;
-        let traffic = reports.complete(state.traffic);
-        let kinds: BTreeSet<_> = traffic.names.iter().map(|name| kind_of(name)).collect();
+        let traffic = reports.complete(state.traffic.clone());
         let mut problems: BTreeSet<_> =
             reports.by_node.values().flat_map(|report| report.warnings.clone()).collect();
         problems.extend(unsupported(&traffic).filter(|_| !state.phase.is_local()));
@@ -80,13 +86,22 @@ impl Upstream {
             upstream_version: report.reached.as_ref().map(|identity| identity.version.clone()),
             forwarded: report.forwarded,
         });
-        Ok(RedisStatus {
-            store: if self.is_undecided(&self.stage()) { RedisStore::Undecided } else { state.phase.into() },
-            patterns: state.patterns,
-            keys: kinds.into_iter().take(LIST_LIMIT_DEFAULT).collect(),
-            problems: problems.into_iter().collect(),
-            progress: reports.by_node.values().find_map(|report| report.progress.clone()),
-            nodes: nodes.collect(),
-        })
+        let databases = if state.phase.is_local() {
+            Patterns::of(&state).databases.unwrap_or_default()
+        } else {
+            state.extras.reach.databases.clone()
+        };
+        let store = if self.is_undecided(&self.stage()) { RedisStore::Undecided } else { state.phase.into() };
+        let mut status = RedisStatus::new(store);
+        status.keys = patterns_for(&traffic.names).into_iter().take(LIST_LIMIT_DEFAULT).collect();
+        status.databases = databases.into_iter().map(u32::from).collect();
+        status.problems = problems.into_iter().collect();
+        if self.is_configured() {
+            status.notes = notes(&state, self.replica().cluster_version());
+        }
+        status.progress = reports.by_node.values().find_map(|report| report.progress.clone());
+        status.nodes = nodes.collect();
+        status.patterns = state.patterns;
+        Ok(status)
     }
 }

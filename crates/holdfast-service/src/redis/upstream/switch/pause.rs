@@ -4,13 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::latest::{ErrorCode, RedisStore, RedisSwitched};
+use holdfast_api::latest::ErrorCode;
+use holdfast_api::upstream::{RedisStore, RedisSwitched};
 use holdfast_core::upstream::{Server, Transition, UpstreamState};
 use holdfast_redis::Protocol;
 use holdfast_replica::requests::PAUSE_TIMEOUT;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::groups::Groups;
 use crate::error::{ServiceError, ServiceResult};
 use crate::redis::upstream::node::{IS_READY, Reports, Upstream};
 use crate::redis::upstream::server::{Fault, Link};
@@ -129,20 +131,28 @@ impl Upstream {
 
 /// Runs a pause to its end, also if the operator's connection ends first.
 pub(super) async fn detached(
-    store: RedisStore,
-    switch: impl Future<Output = ServiceResult<(u64, Duration)>> + Send + 'static,
+    switch: impl Future<Output = ServiceResult<RedisSwitched>> + Send + 'static,
 ) -> ServiceResult<RedisSwitched> {
     let task = tokio::spawn(async move {
-        let (keys, pause) = switch.await?;
-        let pause_ms = pause.as_millis() as u64;
+        let result @ RedisSwitched { store, keys, pause_ms, .. } = switch.await?;
         tracing::info!(?store, keys, pause_ms, "another store answers at the Redis port now");
-        Ok(RedisSwitched { store, was_done: false, keys, pause_ms })
+        Ok(result)
     });
     task.await?
 }
 
+pub(super) fn switched(store: RedisStore, keys: u64, groups: Groups, pause: Duration) -> RedisSwitched {
+    let mut result = RedisSwitched::new(store);
+    result.keys = keys;
+    result.groups = groups.into_list();
+    result.pause_ms = pause.as_millis() as u64;
+    result
+}
+
 pub(super) fn already(store: RedisStore) -> RedisSwitched {
-    RedisSwitched { store, was_done: true, keys: 0, pause_ms: 0 }
+    let mut result = RedisSwitched::new(store);
+    result.was_done = true;
+    result
 }
 
 /// Refuses a switch if there are obstacles.

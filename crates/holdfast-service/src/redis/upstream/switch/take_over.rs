@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::latest::{RedisStore, RedisSwitched, TakeOverRequest};
+use holdfast_api::upstream::{RedisStore, RedisSwitched, TakeOverRequest};
+use holdfast_core::ClusterVersion;
 use holdfast_core::keys::{Draft, Key, Refusal};
 use holdfast_core::upstream::{Phase, Transition, UpstreamState};
 use holdfast_replica::requests::Consistency;
 use tokio::time::Instant;
 
+use super::advice::notes;
 use super::checks::{held_over_http, unmatched, unsupported, written_directly};
-use super::import::{Import, cannot_move};
-use super::pause::{Pause, Progress, already, detached, interrupted, refusal, refuse_any};
+use super::import::{Import, Part, cannot_move};
+use super::pause::{Pause, Progress, already, detached, interrupted, refusal, refuse_any, switched};
 use crate::error::ServiceResult;
 use crate::redis::upstream::node::Upstream;
 use crate::redis::upstream::server::{Patterns, RemoteKey, Watcher};
@@ -29,6 +31,8 @@ struct TakeOver {
     /// The members that are not waited for.
     silent: BTreeSet<u64>,
     tenure: u64,
+    /// Whether the cluster's version has the record that a hand-back needs.
+    has_record: bool,
 }
 
 impl Upstream {
@@ -38,10 +42,11 @@ impl Upstream {
     ) -> ServiceResult<RedisSwitched> {
         let progress = Progress(self.clone());
         progress.show("looking for the matching keys");
+        let patterns = Patterns { databases: request.databases()?, globs: request.patterns };
         let state = self.settled_state().await?;
         let reports = self.reports(&BTreeSet::new()).await;
         if state.phase == Phase::TakenOver {
-            return repeated(&state, &request.patterns);
+            return repeated(&state, &patterns);
         }
         if state.phase != Phase::Forwarding {
             refuse_any(BTreeSet::from_iter(
@@ -51,10 +56,13 @@ impl Upstream {
                 "the cluster does not forward. Start its nodes with --redis-upstream first".into(),
             ]));
         }
+        let has_record = self.replica().cluster_version() >= ClusterVersion::FIFTH;
+        if !has_record && patterns.databases.is_some() {
+            return Err(refusal(["--db needs cluster version 5. Upgrade all members".into()]));
+        }
         let link = self.link_for_switch(&state.server, &reports).await?;
-        let mut watcher = Watcher::start(link, Patterns(request.patterns), self.keys_max())
-            .await
-            .map_err(|fault| self.failed(&fault))?;
+        let mut watcher =
+            Watcher::start(link, patterns, self.keys_max()).await.map_err(|fault| self.failed(&fault))?;
         watcher.first_look().await.map_err(|fault| self.failed(&fault))?;
         let mut take_over = TakeOver {
             upstream: self.clone(),
@@ -62,30 +70,33 @@ impl Upstream {
             watcher,
             silent: reports.silent,
             tenure: state.tenure,
+            has_record,
         };
         take_over.check_traffic().await?;
-        let (keys, pause) = take_over.rehearse().await?;
+        let mut result = take_over.rehearse().await?;
         take_over.observe(request.observe_ms.map_or(OBSERVE_DEFAULT, Duration::from_millis)).await?;
         if request.dry_run {
             take_over.check_traffic().await?;
-            return Ok(RedisSwitched {
-                store: RedisStore::Upstream,
-                was_done: false,
-                keys,
-                pause_ms: pause.as_millis() as u64,
-            });
+        } else {
+            result = detached(take_over.switch()).await?;
         }
-        detached(RedisStore::Cluster, take_over.switch()).await
+        result.notes = notes(&state, self.replica().cluster_version());
+        Ok(result)
     }
 }
 
-fn repeated(state: &UpstreamState, patterns: &[String]) -> ServiceResult<RedisSwitched> {
-    if patterns.iter().all(|pattern| state.patterns.contains(pattern)) {
+fn repeated(state: &UpstreamState, wanted: &Patterns) -> ServiceResult<RedisSwitched> {
+    let Patterns { globs, databases } = Patterns::of(state);
+    let has_databases = databases
+        .as_ref()
+        .is_none_or(|taken| wanted.databases.as_ref().is_some_and(|wanted| wanted.is_subset(taken)));
+    if has_databases && wanted.globs.iter().all(|glob| globs.contains(glob)) {
         return Ok(already(RedisStore::Cluster));
     }
+    let place =
+        databases.map(|taken| format!(" in the databases {:?}", Vec::from_iter(taken))).unwrap_or_default();
     Err(refusal([format!(
-        "the cluster has already taken over {:?}. To move other keys, run `holdfast redis hand-back` first",
-        state.patterns
+        "the cluster has already taken over {globs:?}{place}. To move other keys, run `holdfast redis hand-back` first"
     )]))
 }
 
@@ -97,8 +108,8 @@ impl TakeOver {
         refuse_any(unsupported(&traffic).into_iter().chain(unmatched(&traffic, &self.watcher.patterns)))
     }
 
-    /// Copies the keys to a draft. Returns their number, and how long the pause would be.
-    async fn rehearse(&mut self) -> ServiceResult<(u64, Duration)> {
+    /// Copies the keys to a draft. Returns the result of a dry run.
+    async fn rehearse(&mut self) -> ServiceResult<RedisSwitched> {
         let Self { upstream, watcher, progress, .. } = self;
         let begun = Instant::now();
         let bytes_max = upstream.key_bytes_max;
@@ -115,17 +126,17 @@ impl TakeOver {
         let mut rest = &keys[..];
         let mut commits = 3;
         let mut rehearsing = Duration::ZERO;
+        let mut import = Import::default();
         while !rest.is_empty() {
-            let mut import = Import::default();
             self.read_next(&mut rest, &mut import).await?;
             let read = Instant::now();
             refuse_any(misfit(&mut draft, &import))?;
             rehearsing += read.elapsed();
-            commits += import.parts.len() as u32;
+            commits += std::mem::take(&mut import.parts).len() as u32;
         }
         let pause =
             begun.elapsed() + APPLY_PER_REHEARSAL * rehearsing + commits * (COMMIT_TIME + 2 * round_trip);
-        Ok((keys.len() as u64, pause))
+        Ok(switched(RedisStore::Upstream, import.keys, import.groups, pause))
     }
 
     /// Refuses if keys change without passing through.
@@ -153,7 +164,7 @@ impl TakeOver {
         }
     }
 
-    async fn switch(mut self) -> ServiceResult<(u64, Duration)> {
+    async fn switch(mut self) -> ServiceResult<RedisSwitched> {
         let upstream = self.upstream.clone();
         let stage = upstream.replica().read_stage().await?;
         if stage.tenure != self.tenure {
@@ -161,14 +172,18 @@ impl TakeOver {
         }
         self.progress.show("pausing commands");
         let begun = Instant::now();
-        let pause =
-            Pause::begin(&upstream, stage.revision, Transition::Drain(self.watcher.patterns.0.clone()))
-                .await?;
-        let keys = pause.keep_during(self.copy(&pause)).await?;
-        Ok((keys, begun.elapsed()))
+        let Patterns { globs: patterns, databases } = self.watcher.patterns.clone();
+        let drain = if self.has_record {
+            Transition::DrainWithRecord { patterns, databases }
+        } else {
+            Transition::Drain(patterns)
+        };
+        let pause = Pause::begin(&upstream, stage.revision, drain).await?;
+        let import = pause.keep_during(self.copy(&pause)).await?;
+        Ok(switched(RedisStore::Cluster, import.keys, import.groups, begun.elapsed()))
     }
 
-    async fn copy(&mut self, pause: &Pause<'_>) -> ServiceResult<u64> {
+    async fn copy(&mut self, pause: &Pause<'_>) -> ServiceResult<Import> {
         pause.wait_for_members(&mut self.silent).await;
         pause.step(Transition::Seal).await?;
         self.check_traffic().await?;
@@ -179,9 +194,15 @@ impl TakeOver {
             self.read_next(&mut rest, &mut import).await?;
         }
         let parts = import.parts.len();
-        for (number, steps) in (1..).zip(import.parts) {
+        for (number, Part { steps, originals }) in (1..).zip(std::mem::take(&mut import.parts)) {
             self.progress.show(format!("copying {} keys, part {number} of {parts}", import.keys));
-            pause.step(Transition::Import { steps, bytes_max: self.upstream.key_bytes_max }).await?;
+            let bytes_max = self.upstream.key_bytes_max;
+            let transition = if self.has_record {
+                Transition::ImportWithRecord { steps, bytes_max, originals }
+            } else {
+                Transition::Import { steps, bytes_max }
+            };
+            pause.step(transition).await?;
         }
         // Without tracking, this last look would take as long as the copy.
         if self.watcher.is_tracking {
@@ -190,7 +211,7 @@ impl TakeOver {
             ))?;
         }
         pause.step(Transition::TakeOver).await?;
-        Ok(import.keys)
+        Ok(import)
     }
 
     async fn read_next(&mut self, rest: &mut &[RemoteKey], import: &mut Import) -> ServiceResult<()> {
@@ -205,7 +226,7 @@ impl TakeOver {
 
 /// The obstacle, if the rules would refuse one of the writes.
 fn misfit(draft: &mut Draft, import: &Import) -> Option<String> {
-    import.parts.iter().flatten().find_map(|step| match draft.rehearse(step).err()? {
+    import.parts.iter().flat_map(|part| &part.steps).find_map(|step| match draft.rehearse(step).err()? {
         Refusal::SpaceFull(bytes) => Some(format!(
             "the keys do not fit into {bytes} bytes. Use narrower patterns, or raise --redis-max-memory"
         )),

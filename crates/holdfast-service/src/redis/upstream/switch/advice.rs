@@ -1,0 +1,169 @@
+//! What an operator is told before a take-over. No decision depends on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_core::ClusterVersion;
+use holdfast_core::keys::Blob;
+use holdfast_core::upstream::UpstreamState;
+
+use crate::redis::upstream::server::name_some;
+
+/// So many different words in one place show that any word can be there.
+const WORDS_MIN: usize = 8;
+/// A hexadecimal id has at least so many digits.
+const ID_LEN_MIN: usize = 8;
+/// Wildcards are looked for in so many parts of a name.
+const PARTS_MAX: usize = 16;
+const UUID: &str = "????????-????-????-????-????????????";
+
+/// What a take-over changes beside the keys.
+pub(super) fn notes(state: &UpstreamState, version: ClusterVersion) -> Vec<String> {
+    let channels = name_some(&state.extras.reach.channels).map(|channels| {
+        format!(
+            "programs PUBLISH through the port, on {channels}. After the take-over, these messages reach only subscribers at \
+             the port, and none at the old Redis. Give the publishers and the subscribers of a channel the same address"
+        )
+    });
+    let no_record = (version < ClusterVersion::FIFTH).then(|| {
+        "below cluster version 5 a take-over keeps no record, so a hand-back cannot tell which store has changed a key".into()
+    });
+    channels.into_iter().chain(no_record).collect()
+}
+
+/// Patterns for these names. Each has wildcards only where its names differ, so `order:17:lock` never leads to `order:*`.
+pub(super) fn patterns_for<'a>(names: impl IntoIterator<Item = &'a Blob>) -> BTreeSet<String> {
+    let mut by_shape: BTreeMap<Vec<String>, Vec<Vec<&[u8]>>> = BTreeMap::new();
+    for name in names {
+        let parts = parts_of(name);
+        let shape = parts.iter().map(|part| wildcard_of_id(part).unwrap_or_else(|| literal(part))).collect();
+        by_shape.entry(shape).or_default().push(parts);
+    }
+    let mut patterns: BTreeSet<_> =
+        by_shape.into_iter().flat_map(|(shape, names)| merge_ids(shape, &names)).collect();
+    for at in 0..PARTS_MAX {
+        patterns = merge_words(patterns, at);
+    }
+    patterns.iter().map(|parts| parts.concat()).collect()
+}
+
+/// Splits a name into UUIDs, hexadecimal ids, numbers, words and marks.
+fn parts_of(mut rest: &[u8]) -> Vec<&[u8]> {
+    let mut parts = Vec::new();
+    while let Some(first) = rest.first() {
+        let run = |fits: fn(&u8) -> bool| rest.iter().take_while(|byte| fits(byte)).count();
+        let len = match run(u8::is_ascii_hexdigit) {
+            _ if begins_with_uuid(rest) => UUID.len(),
+            len if len >= ID_LEN_MIN => len,
+            _ if first.is_ascii_digit() => run(u8::is_ascii_digit),
+            _ => run(|byte| byte.is_ascii_alphabetic() || !byte.is_ascii()).max(1),
+        };
+        parts.extend(rest.split_off(..len));
+    }
+    parts
+}
+
+fn begins_with_uuid(bytes: &[u8]) -> bool {
+    let fits =
+        |(place, byte): (u8, &u8)| if place == b'-' { *byte == b'-' } else { byte.is_ascii_hexdigit() };
+    bytes.len() >= UUID.len() && UUID.bytes().zip(bytes).all(fits)
+}
+
+fn wildcard_of_id(part: &[u8]) -> Option<String> {
+    if begins_with_uuid(part) {
+        Some(UUID.into())
+    } else if part.iter().all(u8::is_ascii_digit) {
+        Some("*".into())
+    } else {
+        (part.len() >= ID_LEN_MIN && part.iter().all(u8::is_ascii_hexdigit)).then(|| "?".repeat(part.len()))
+    }
+}
+
+/// The patterns for names that differ only in their ids.
+fn merge_ids(mut shape: Vec<String>, names: &[Vec<&[u8]>]) -> Vec<Vec<String>> {
+    if shape == ["*"] && names.len() > 1 {
+        return names.iter().map(|parts| vec!["[0-9]".repeat(parts[0].len())]).collect();
+    }
+    let len = shape.len();
+    for (at, pattern) in shape.iter_mut().enumerate() {
+        if names.iter().all(|parts| parts[at] == names[0][at]) {
+            *pattern = literal(names[0][at]);
+        } else if pattern == "*" && at + 1 == len {
+            *pattern = "*[0-9]".into();
+        } else if pattern == "*" && at == 0 {
+            *pattern = "[0-9]*".into();
+        }
+    }
+    vec![shape]
+}
+
+/// Merges many patterns that differ only in the part `at`, if a word remains that they share.
+fn merge_words(patterns: BTreeSet<Vec<String>>, at: usize) -> BTreeSet<Vec<String>> {
+    let mut by_merged: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for pattern in patterns {
+        let mut merged = pattern.clone();
+        if let Some(part) = merged.get_mut(at) {
+            *part = "*".into();
+        }
+        by_merged.entry(merged).or_default().push(pattern);
+    }
+    let choose = |(merged, patterns): (Vec<String>, Vec<_>)| {
+        let has_word = merged.iter().any(|part| part.contains(char::is_alphabetic));
+        if has_word && patterns.len() >= WORDS_MIN { vec![merged] } else { patterns }
+    };
+    by_merged.into_iter().flat_map(choose).collect()
+}
+
+/// A pattern for exactly these bytes, with a `?` for each that a terminal or a shell's quotes cannot carry.
+fn literal(bytes: &[u8]) -> String {
+    let mut pattern = String::new();
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            match letter {
+                '*' | '?' | '[' | '\\' => pattern.extend(['\\', letter]),
+                _ if letter == '\'' || letter.is_control() || letter.is_whitespace() => {
+                    pattern += &"?".repeat(letter.len_utf8())
+                }
+                _ => pattern.push(letter),
+            }
+        }
+        pattern += &"?".repeat(chunk.invalid().len());
+    }
+    pattern
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_redis::glob_matches;
+
+    use super::*;
+
+    fn advice(names: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
+        let names = Vec::from_iter(names.into_iter().map(|name| Blob::new(name.as_ref())));
+        let patterns = Vec::from_iter(patterns_for(&names));
+        assert!(
+            names.iter().all(|name| patterns.iter().any(|pattern| glob_matches(pattern.as_bytes(), name)))
+        );
+        patterns.join(" ")
+    }
+
+    #[test]
+    fn a_wildcard_is_only_where_the_names_differ() {
+        assert_eq!(advice(["order:17:lock"]), "order:17:lock");
+        assert_eq!(advice(["v2:order:17:lock", "v2:order:180:lock", "fence"]), "fence v2:order:*:lock");
+        assert_eq!(advice(["job-17", "job-18"]), "job-*[0-9]");
+        assert_eq!(advice(["lock:a", "lock:b"]), "lock:a lock:b");
+        assert_eq!(advice(('a'..='z').map(|tenant| format!("{tenant}:lock"))), "*:lock");
+    }
+
+    #[test]
+    fn names_without_a_common_word_never_lead_to_a_lone_star() {
+        assert_eq!(advice((10..50).map(|id| format!("{id}3e4567-e89b-12d3-a456-426614174000"))), UUID);
+        assert_eq!(advice((5..50).map(|id| id.to_string())), "[0-9] [0-9][0-9]");
+        assert!(!advice(('a'..='z').map(String::from)).contains('*'));
+    }
+
+    #[test]
+    fn marks_and_binary_names_match_themselves() {
+        assert_eq!(advice([&b"a*[\\'\n\xff"[..]]), r"a\*\[\\???");
+    }
+}

@@ -1,0 +1,166 @@
+//! Compares the two stores for a hand-back, and lists its writes or what stands in its way.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_api::upstream::HandBackRequest;
+use holdfast_core::keys::{Blob, Draft, Key};
+use holdfast_core::upstream::Originals;
+
+use super::groups::Groups;
+use super::merge::{Case, Decision, Obstacle, Past};
+use crate::redis::upstream::server::{
+    Content, Fault, Link, Patterns, Receipts, RemoteKey, Replacement, printable,
+};
+
+/// A refusal names so many keys for each obstacle.
+const NAMED_MAX: usize = 20;
+
+/// What is known about the keys before the upstream's are read.
+pub(super) struct Comparison {
+    pub(super) draft: Draft,
+    pub(super) originals: Originals,
+    pub(super) receipts: Receipts,
+    pub(super) patterns: Patterns,
+}
+
+#[derive(Default)]
+pub(super) struct Plan {
+    pub(super) replacements: Vec<Replacement>,
+    pub(super) groups: Groups,
+    /// How many of the cluster's keys the upstream has afterwards.
+    pub(super) keys: u64,
+    refused: BTreeMap<Obstacle, Vec<RemoteKey>>,
+}
+
+impl Comparison {
+    /// The keys that the cluster has, and those that it is known to have deleted.
+    pub(super) fn keys(&self) -> BTreeSet<RemoteKey> {
+        let changed = self.originals.iter().filter(|(_, original)| original.is_changed).map(|(key, _)| key);
+        self.draft
+            .stored_keys()
+            .chain(changed)
+            .map(RemoteKey::of)
+            .chain(self.receipts.keys().cloned())
+            .collect()
+    }
+
+    /// The keys that the cluster has and that clients have written.
+    pub(super) fn used_keys(&self) -> impl Iterator<Item = &Key> {
+        self.draft
+            .stored_keys()
+            .filter(|key| self.originals.get(*key).is_none_or(|original| original.is_changed))
+    }
+
+    /// Reads these sorted keys at the upstream, and decides about each.
+    pub(super) async fn plan(
+        &self,
+        link: &mut Link,
+        mut keys: &[RemoteKey],
+        request: &HandBackRequest,
+    ) -> Result<Plan, Fault> {
+        let record = self.draft.upstream().extras.record.as_ref();
+        let is_other_server = record.is_some_and(|record| record.server != link.identity.id);
+        let mut plan = Plan::default();
+        while !keys.is_empty() {
+            let unread = keys;
+            let found = BTreeMap::from_iter(link.read_next(&mut keys).await?);
+            let now_unix_ms = link.unix_ms().await?;
+            for remote in &unread[..unread.len() - keys.len()] {
+                // The cluster has not changed a key that it cannot have.
+                let Some(key) = remote.in_cluster() else { continue };
+                let own =
+                    self.draft.stored(&key).map(|(value, ttl_ms)| Content::of(value, ttl_ms, now_unix_ms));
+                let case = Case {
+                    past: self.past_of(remote, &key),
+                    own: own.as_ref(),
+                    theirs: found.get(remote),
+                    is_hold: self.draft.taker(&key).is_some()
+                        && own.as_ref().is_some_and(|own| own.ttl_ms.is_some()),
+                    now_unix_ms,
+                    is_other_server,
+                    request,
+                };
+                plan.add(remote, &case);
+            }
+        }
+        Ok(plan)
+    }
+
+    fn past_of(&self, remote: &RemoteKey, key: &Key) -> Past {
+        let state = self.draft.upstream();
+        match (self.originals.get(key), self.receipts.get(remote)) {
+            (Some(original), _) if !original.is_changed => Past::Unchanged(original.fingerprint),
+            (_, Some(written)) => Past::Changed(*written),
+            (Some(original), None) => Past::Changed(Some(original.fingerprint)),
+            (None, None) if !self.patterns.cover(remote.db, &remote.name) => Past::NotTakenOver,
+            (None, None) if state.extras.record.is_some() => Past::Changed(None),
+            (None, None) => Past::Unknown {
+                is_stray: state.traffic.strays.contains(&(remote.db, Blob::new(&remote.name))),
+            },
+        }
+    }
+}
+
+impl Plan {
+    pub(super) fn obstacles(&self) -> impl Iterator<Item = String> {
+        self.refused.iter().map(|(obstacle, keys)| describe(*obstacle, &list(keys)))
+    }
+
+    fn add(&mut self, key: &RemoteKey, case: &Case<'_>) {
+        let Some(content) = case.theirs.or(case.own) else { return };
+        let decision = case.decide();
+        let action = match (decision, case.own, case.theirs) {
+            (Decision::Refuse(obstacle), ..) => {
+                return self.refused.entry(obstacle).or_default().push(key.clone());
+            }
+            (Decision::Leave, _, Some(_)) => "leave",
+            (Decision::Leave, _, None) => "drop",
+            (Decision::Replace, None, _) => "delete",
+            (Decision::Replace, Some(_), None) => "create",
+            (Decision::Replace, Some(_), Some(_)) => "overwrite",
+        };
+        self.groups.add(action, key, content);
+        if decision == Decision::Replace {
+            self.replacements.push(Replacement::new(key.clone(), case.theirs, case.own.cloned()));
+        }
+        self.keys +=
+            u64::from(case.own.is_some() && (case.theirs.is_some() || decision == Decision::Replace));
+    }
+}
+
+fn describe(obstacle: Obstacle, keys: &str) -> String {
+    match obstacle {
+        Obstacle::ChangedInBoth => format!(
+            "both stores have changed these keys since the take-over: {keys}. Give each the same value in both stores, or \
+             delete it in both"
+        ),
+        Obstacle::NotTakenOver => {
+            format!("both stores have keys that were not taken over: {keys}. Delete them in one of the two")
+        }
+        Obstacle::Missing => format!(
+            "the old Redis lacks keys that the cluster has: {keys}. If Redis has lost or evicted them, add \
+             `--missing write`. If programs have deleted them, add `--missing drop`"
+        ),
+        Obstacle::CounterFell => format!(
+            "the old Redis has restarted or failed over, and these counters are lower there than at the take-over: {keys}. \
+             If it has lost writes, SET them there to the cluster's value. Otherwise DEL them at the port"
+        ),
+        Obstacle::WouldOverwrite => format!(
+            "these keys would be overwritten at Redis, and no record shows which store has changed them: {keys}. If they \
+             all belong to locks, add --overwrite"
+        ),
+        Obstacle::WouldDelete => format!(
+            "these keys would be deleted at Redis, and no record shows whether the cluster ever had them: {keys}. If they \
+             all belong to locks, add --overwrite"
+        ),
+    }
+}
+
+pub(super) fn list(keys: &[RemoteKey]) -> String {
+    let name = |key: &RemoteKey| match key.db {
+        0 => format!("\"{}\"", printable(&key.name)),
+        db => format!("\"{}\" in database {db}", printable(&key.name)),
+    };
+    let named = Vec::from_iter(keys.iter().take(NAMED_MAX).map(name)).join(", ");
+    if keys.len() > NAMED_MAX { format!("{named} and more, {} in all", keys.len()) } else { named }
+}
