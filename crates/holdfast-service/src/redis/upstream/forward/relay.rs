@@ -210,9 +210,8 @@ impl Router<'_> {
         for name in written() {
             local.notes.add_name(name);
         }
-        let Some(observation) = &mut local.observation else { return Vec::new() };
-        for tried in trials.iter().filter(|tried| tried.builds_names) {
-            observation.add_stems(&tried.written);
+        if local.observation.is_none() {
+            return Vec::new();
         }
         Vec::from_iter(written().cloned().collect::<BTreeSet<_>>())
     }

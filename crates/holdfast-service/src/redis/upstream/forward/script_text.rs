@@ -58,11 +58,6 @@ fn is_destructive(name: &[u8]) -> bool {
     DESTRUCTIVE.iter().any(|other| name.eq_ignore_ascii_case(other.as_bytes()))
 }
 
-pub(super) fn builds_names(text: &[u8]) -> bool {
-    let text = String::from_utf8_lossy(text);
-    text.contains("..") || text.contains("format")
-}
-
 /// The literal first arguments of `redis.call` and `redis.pcall`, also under a name such as `rcall`.
 fn called_commands(code: &str) -> impl Iterator<Item = &str> {
     code.split("call").skip(1).filter_map(|rest| {

@@ -40,8 +40,6 @@ pub(super) struct Tried<'a> {
     pub(super) command: Command,
     /// The keys that it may write, each once.
     pub(super) written: Vec<Bytes>,
-    /// Whether it is a script that may make further names from its keys.
-    pub(super) builds_names: bool,
     /// Whether it would take a free lock.
     pub(super) takes: bool,
     read: Vec<Bytes>,
@@ -121,7 +119,6 @@ impl Router<'_> {
         };
         tried.command[0] = if eval.read_only { "EVAL_RO" } else { "EVAL" }.into();
         tried.command[1] = text.clone();
-        tried.builds_names = script_text::builds_names(&text);
         tried.unsupported = script_text::unsupported(&text)?;
         for key in &eval.keys {
             (environment.rights)(if eval.read_only { Access::Read } else { Access::Write }, key);
@@ -172,7 +169,6 @@ impl<'a> Tried<'a> {
             request,
             command: request.args.clone(),
             written: Vec::new(),
-            builds_names: false,
             takes: false,
             read: Vec::new(),
             has_effects: false,

@@ -60,8 +60,8 @@ impl Upstream {
         let (at, names) = self.local().strays.latest.clone()?;
         (self.stage().phase == Phase::TakenOver && at.elapsed() < STRAY_WARNING_DURATION).then(|| {
             format!(
-                "a program still writes to the old Redis, last to {names}: its locks can have two holders. Find it with \
-                 CLIENT LIST at the upstream and change its address, or run `holdfast redis hand-back`"
+                "a program still writes to the old Redis, last to {names}: if these are locks, they can have two holders. \
+                 Find it with CLIENT LIST at Redis, and change its address. If they are data, no harm is done"
             )
         })
     }

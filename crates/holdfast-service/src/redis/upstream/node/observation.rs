@@ -7,15 +7,9 @@ use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::redis::upstream::server::{Digest, Evidence, Write};
-
-/// Only so many segments of a name are searched for the key that it is derived from.
-const SEGMENTS_MAX: usize = 16;
-/// A key with a shorter TTL may expire before the watcher has seen it.
-const SHORT_TTL: Duration = Duration::from_secs(2);
 
 pub(crate) struct Observation {
     until: Instant,
@@ -32,8 +26,6 @@ enum Fact<'a> {
     Made(&'a [u8], i64),
     /// Commands may have given it any value.
     Unverified(&'a [u8]),
-    /// A script may have written keys whose names contain this one.
-    Stem(&'a [u8]),
 }
 
 impl Observation {
@@ -58,9 +50,8 @@ impl Observation {
         };
         if let Some(after) = after.filter(is_new) {
             self.add(&Fact::Made(name, after.hash));
-            if ttl(&after) < SHORT_TTL {
-                self.add(&Fact::Written(name));
-            }
+            // Its expiry or its eviction is reported too.
+            self.add(&Fact::Written(name));
         }
     }
 
@@ -68,15 +59,9 @@ impl Observation {
         self.add(&Fact::Unverified(name));
     }
 
-    pub(crate) fn add_stems(&mut self, names: &[Bytes]) {
-        for name in names {
-            self.add(&Fact::Stem(name));
-        }
-    }
-
     /// How many such writes this node's commands may have made.
     pub(super) fn explains(&self, Write { name, evidence }: &Write) -> u64 {
-        if self.count(&Fact::Unverified(name)) > 0 || self.is_derived(name) {
+        if self.count(&Fact::Unverified(name)) > 0 {
             return u64::MAX;
         }
         match evidence {
@@ -85,17 +70,6 @@ impl Observation {
                 self.count(&Fact::Written(name))
             }
         }
-    }
-
-    /// Whether a part of the name, between punctuation, is a key of a script that builds names.
-    fn is_derived(&self, name: &[u8]) -> bool {
-        let marks: Vec<_> =
-            (0..name.len()).filter(|at| name[*at].is_ascii_punctuation()).take(SEGMENTS_MAX).collect();
-        let mut starts = marks.iter().map(|at| at + 1).chain([0]);
-        starts.any(|start| {
-            let mut parts = marks.iter().copied().chain([name.len()]).filter_map(|end| name.get(start..end));
-            parts.any(|part| part != name && self.count(&Fact::Stem(part)) > 0)
-        })
     }
 
     fn add(&mut self, fact: &Fact<'_>) {
@@ -126,13 +100,5 @@ mod tests {
         observation.add_change(b"job", held(2, 300), held(2, 900));
         observation.add_change(b"job", held(3, 900), held(3, 899));
         assert_eq!([1, 2, 3].map(|hash| observation.explains(&write("job", hash)) > 0), [true, true, false]);
-    }
-
-    #[test]
-    fn a_script_explains_the_names_that_it_may_derive_from_its_key() {
-        let mut observation = Observation::new();
-        observation.add_stems(&["lock:1".into()]);
-        let names = ["{lock:1}:timeout", "lock:1:fence", "lock:12", "lock:1"];
-        assert_eq!(names.map(|name| observation.explains(&write(name, 1)) > 0), [true, true, false, false]);
     }
 }

@@ -1,4 +1,5 @@
-//! Notices writes to the matching keys of the upstream.
+//! Notices when a program creates, changes or renews a matching key at the upstream. A key that goes is no sign of one,
+//! because Redis expires and evicts keys, and operators delete them.
 //!
 //! With `CLIENT TRACKING`, the upstream reports the name of each key that changes or expires. Without it, the watcher
 //! compares whole scans, and misses a lock that comes and goes between two of them.
@@ -16,7 +17,7 @@ use super::link::{Fault, Link, command};
 use super::patterns::Patterns;
 use super::reading::{Digest, RemoteKey, batches, strings};
 
-/// How far the upstream's clock may be from ours after a short TTL. A long one adds a hundredth.
+/// How far the upstream's clock may be from ours between two looks.
 const CLOCK_TOLERANCE: Duration = Duration::from_millis(50);
 
 /// Somebody has written a key of this name.
@@ -30,9 +31,9 @@ pub(crate) struct Write {
 pub(crate) enum Evidence {
     /// The key has a new or renewed value. A list has no hash, because blocked clients change it too.
     Value { db: u32, hash: Option<i64> },
-    /// The key has gone before its deadline.
+    /// Only the program 0.4.0 asks about this.
     Deleted,
-    /// So many changes were reported that are no expiries.
+    /// The key has come and gone between two looks, with so many reports.
     Reports(u64),
 }
 
@@ -42,12 +43,12 @@ pub(crate) struct Watcher {
     pub(crate) is_tracking: bool,
     keys_max: usize,
     known: BTreeMap<RemoteKey, Seen>,
-    /// The expiries that the last look has seen. Their reports may still be on their way.
-    unreported: Counts,
+    /// The names that the last look has found gone. The reports of that may still be on their way.
+    gone: BTreeSet<Bytes>,
     begun: Instant,
 }
 
-type Counts = BTreeMap<Bytes, usize>;
+type Counts = BTreeMap<Bytes, u64>;
 
 /// A key at the last look. Times count from the watcher's start.
 struct Seen {
@@ -67,10 +68,6 @@ impl Seen {
 
     fn is_same_as(&self, before: &Self) -> bool {
         self.digest.hash == before.digest.hash && self.earliest_end() <= before.latest_end()
-    }
-
-    fn may_have_expired(&self, now: Duration) -> bool {
-        now + CLOCK_TOLERANCE + (now - self.at.start) / 100 >= self.earliest_end()
     }
 }
 
@@ -94,7 +91,7 @@ impl Watcher {
             is_tracking,
             keys_max,
             known: BTreeMap::new(),
-            unreported: Counts::new(),
+            gone: BTreeSet::new(),
             begun: Instant::now(),
         })
     }
@@ -103,15 +100,12 @@ impl Watcher {
     pub(crate) async fn first_look(&mut self) -> Result<Vec<Write>, Fault> {
         let keys = self.link.scan(&self.patterns, self.keys_max).await?;
         self.compare(keys).await?;
-        let Some(mut reports) = self.reports().await? else { return Ok(Vec::new()) };
-        let existing: BTreeSet<_> = self.known.keys().map(|key| &key.name).collect();
-        for (_, count) in reports.iter_mut().filter(|(name, _)| !existing.contains(name)) {
-            *count -= 1; // It may have expired before the scan.
-        }
-        // Their values were not known before the scan, so they count as new.
-        let now = self.begun.elapsed();
-        self.known.retain(|key, seen| !reports.contains_key(&key.name) || seen.may_have_expired(now));
-        self.look_at_reported(reports).await
+        let Some(reports) = self.reports().await? else { return Ok(Vec::new()) };
+        // Their state before the scan is unknown. Those that exist have been written, and the others may have expired.
+        self.known.retain(|key, _| !reports.contains_key(&key.name));
+        self.gone.extend(reports.keys().cloned());
+        let keys = self.keys_named(&reports).await?;
+        self.compare(keys).await
     }
 
     /// The writes since the last look.
@@ -121,7 +115,7 @@ impl Watcher {
         }
         let mut keys = self.link.scan(&self.patterns, self.keys_max).await?;
         keys.extend(self.known.keys().cloned());
-        Ok(self.compare(keys).await?.0)
+        self.compare(keys).await
     }
 
     /// All matching keys, in order. With tracking, this needs no scan through the other keys.
@@ -151,33 +145,37 @@ impl Watcher {
         Ok(Some(counts))
     }
 
-    async fn look_at_reported(&mut self, reports: Counts) -> Result<Vec<Write>, Fault> {
-        let expired_before = std::mem::take(&mut self.unreported);
+    async fn look_at_reported(&mut self, mut reports: Counts) -> Result<Vec<Write>, Fault> {
+        let gone_before = std::mem::take(&mut self.gone);
         if reports.is_empty() {
             return Ok(Vec::new());
         }
-        // A report does not name the database.
-        let mut databases = BTreeSet::from_iter(self.link.databases().await?);
-        databases.extend(self.known_databases());
-        databases.retain(|db| self.patterns.has_database(*db));
-        let mut keys = BTreeSet::new();
-        for db in databases {
-            keys.extend(reports.keys().map(|name| RemoteKey { db, name: name.clone() }));
-        }
-        let (mut writes, expired) = self.compare(keys).await?;
-        for (name, reported) in reports {
-            let expiries = expired.get(&name).unwrap_or(&0) + expired_before.get(&name).unwrap_or(&0);
-            if reported > expiries {
-                writes.push(Write {
-                    name: name.to_vec(),
-                    evidence: Evidence::Reports((reported - expiries) as u64),
-                });
+        let keys = self.keys_named(&reports).await?;
+        let mut writes = self.compare(keys.clone()).await?;
+        // Otherwise a report may be about a database that is not watched.
+        if self.patterns.databases.is_none() {
+            let existing = keys.iter().filter(|key| self.known.contains_key(key)).map(|key| &key.name);
+            for name in existing.chain(&self.gone).chain(&gone_before) {
+                reports.remove(name);
             }
-            if expired.contains_key(&name) {
-                self.unreported.insert(name.clone(), expired[&name]);
-            }
+            writes.extend(
+                reports
+                    .into_iter()
+                    .map(|(name, count)| Write { name: name.into(), evidence: Evidence::Reports(count) }),
+            );
         }
         Ok(writes)
+    }
+
+    /// A report does not name the database.
+    async fn keys_named(&mut self, reports: &Counts) -> Result<BTreeSet<RemoteKey>, Fault> {
+        let mut databases = BTreeSet::from_iter(self.link.databases().await?);
+        databases.extend(self.known_databases());
+        let mut keys = BTreeSet::new();
+        for db in databases.into_iter().filter(|db| self.patterns.has_database(*db)) {
+            keys.extend(reports.keys().map(|name| RemoteKey { db, name: name.clone() }));
+        }
+        Ok(keys)
     }
 
     fn known_databases(&self) -> impl Iterator<Item = u32> {
@@ -186,35 +184,28 @@ impl Watcher {
         std::iter::successors(first_from(0), move |db| first_from(db + 1))
     }
 
-    /// Reads these keys. Returns the writes that their state shows, and how many keys of each name have expired.
-    async fn compare(&mut self, keys: BTreeSet<RemoteKey>) -> Result<(Vec<Write>, Counts), Fault> {
+    /// Reads these keys, and returns the writes that their state shows.
+    async fn compare(&mut self, keys: BTreeSet<RemoteKey>) -> Result<Vec<Write>, Fault> {
         let mut writes = Vec::new();
-        let mut expired = Counts::new();
         for batch in batches(&Vec::from_iter(keys)) {
             let asked = self.begun.elapsed();
             let digests = self.link.digests(batch).await?;
             let answered = self.begun.elapsed();
             for (key, digest) in batch.iter().zip(digests) {
-                let now = digest.map(|digest| Seen { digest, at: asked..answered });
                 let before = self.known.remove(key);
-                let is_same =
-                    before.as_ref().zip(now.as_ref()).is_some_and(|(before, now)| now.is_same_as(before));
-                let has_expired =
-                    !is_same && before.as_ref().is_some_and(|before| before.may_have_expired(answered));
-                if has_expired {
-                    *expired.entry(key.name.clone()).or_default() += 1;
-                }
-                let evidence = match digest {
-                    Some(digest) if !is_same => {
-                        Some(Evidence::Value { db: key.db, hash: (!digest.is_list).then_some(digest.hash) })
-                    }
-                    None if before.is_some() && !has_expired => Some(Evidence::Deleted),
-                    Some(_) | None => None,
+                let Some(digest) = digest else {
+                    self.gone.extend(before.filter(|_| self.is_tracking).map(|_| key.name.clone()));
+                    continue;
                 };
-                writes.extend(evidence.map(|evidence| Write { name: key.name.to_vec(), evidence }));
-                self.known.extend(now.map(|now| (key.clone(), now)));
+                let now = Seen { digest, at: asked..answered };
+                if before.is_none_or(|before| !now.is_same_as(&before)) {
+                    let evidence =
+                        Evidence::Value { db: key.db, hash: (!digest.is_list).then_some(digest.hash) };
+                    writes.push(Write { name: key.name.to_vec(), evidence });
+                }
+                self.known.insert(key.clone(), now);
             }
         }
-        Ok((writes, expired))
+        Ok(writes)
     }
 }

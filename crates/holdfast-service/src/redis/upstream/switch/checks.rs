@@ -58,8 +58,9 @@ pub(super) fn held_over_http(
 pub(super) fn written_directly(writes: impl IntoIterator<Item = Write>) -> Option<String> {
     let names: BTreeSet<_> = writes.into_iter().map(|write| write.name).collect();
     Some(format!(
-        "keys still change at the old Redis directly, without passing through a node: {}. A program still has the old \
-         address. CLIENT LIST at Redis shows where it runs",
+        "keys still change at the old Redis directly, without passing through a node: {}. If they are locks, a program \
+         may still have the old address, and CLIENT LIST at Redis shows where it runs. If they are data, use narrower \
+         patterns. If a script at the port derives their names, add `--observe 0s`",
         name_some(names)?
     ))
 }
