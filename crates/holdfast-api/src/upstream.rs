@@ -96,7 +96,7 @@ impl RedisStatus {
 pub struct RedisNode {
     /// The node.
     pub id: u64,
-    /// `HOST:PORT` of its `redis_upstream`.
+    /// `HOST:PORT` of its `redis_upstream`, or the Sentinels and their master.
     #[schema(required)]
     pub upstream: Option<String>,
     /// The version of the server there; null if the node does not reach it.

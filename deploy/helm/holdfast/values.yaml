@@ -79,7 +79,7 @@ redis:
     port: 26379
   # The Redis that this cluster replaces.
   upstream:
-    # Like rediss://user@redis.example:6379, without the password.
+    # Like rediss://user@redis.example:6379 or redis+sentinel://a:26379,b:26379,c:26379/mymaster, without the password.
     url: ""
     passwordSecret: {name: "", key: password}
     caSecret: {name: "", key: ca.crt}

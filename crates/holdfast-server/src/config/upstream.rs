@@ -1,5 +1,6 @@
 //! The options of the old Redis that the Redis port forwards to. No error repeats the URL, which may have a password.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use holdfast_service::redis::upstream::UpstreamConfig;
@@ -10,7 +11,10 @@ use super::{ConfigError, given};
 
 const FORM: &str =
     "must be redis://HOST:PORT, or rediss://HOST:PORT for TLS, with USER@ before the host if needed";
+const SENTINEL_FORM: &str =
+    "must name the Sentinels and their master, as in redis+sentinel://HOST:PORT,HOST:PORT/MASTER";
 const PORT_DEFAULT: u16 = 6379;
+const SENTINEL_PORT_DEFAULT: u16 = 26_379;
 
 pub(super) fn resolve(
     url: Option<String>,
@@ -43,8 +47,10 @@ pub(super) fn resolve(
 
 fn parse_url(url: &str) -> Result<UpstreamConfig, &'static str> {
     let (scheme, rest) = url.split_once("://").ok_or(FORM)?;
+    let names_sentinels = scheme.ends_with("+sentinel");
+    let scheme = scheme.strip_suffix("+sentinel").unwrap_or(scheme);
     let (user, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-    if rest.contains("://") || place.contains([',', ';', ' ']) {
+    if rest.contains("://") || !names_sentinels && place.contains([',', ';', ' ']) {
         return Err("must be one Redis: several Redlock masters and Redis Cluster are not supported");
     }
     if user.contains(':') {
@@ -53,16 +59,36 @@ fn parse_url(url: &str) -> Result<UpstreamConfig, &'static str> {
         );
     }
     let (host, path) = place.split_once('/').unwrap_or((place, ""));
-    if !matches!(path, "" | "0") {
-        return Err("must end with the port: each client selects its own database");
-    }
-    let has_port = host.contains(':') && !host.ends_with(']');
-    let address = if has_port { host.to_owned() } else { format!("{host}:{PORT_DEFAULT}") };
-    if !matches!(scheme, "redis" | "rediss") || check_host_port(&address).is_err() {
+    let address = if names_sentinels {
+        address_of_sentinels(host, path).ok_or(SENTINEL_FORM)?
+    } else {
+        plain_address(host, path)?
+    };
+    if !matches!(scheme, "redis" | "rediss") {
         return Err(FORM);
     }
     let user = given(Some(percent_decode_str(user).decode_utf8_lossy().into()));
     Ok(UpstreamConfig { address, is_tls: scheme == "rediss", user, ..UpstreamConfig::default() })
+}
+
+fn plain_address(host: &str, path: &str) -> Result<String, &'static str> {
+    if !matches!(path, "" | "0") {
+        return Err("must end with the port: each client selects its own database");
+    }
+    with_port(host, PORT_DEFAULT).ok_or(FORM)
+}
+
+fn address_of_sentinels(hosts: &str, master: &str) -> Option<String> {
+    let sentinels: Option<BTreeSet<_>> =
+        hosts.split(',').map(|host| with_port(host.trim(), SENTINEL_PORT_DEFAULT)).collect();
+    let sentinels = Vec::from_iter(sentinels?).join(",");
+    (!master.is_empty() && !master.contains(['/', '?', '#', ' '])).then(|| format!("{sentinels}/{master}"))
+}
+
+fn with_port(host: &str, default: u16) -> Option<String> {
+    let has_port = host.contains(':') && !host.ends_with(']');
+    let address = if has_port { host.to_owned() } else { format!("{host}:{default}") };
+    check_host_port(&address).is_ok().then_some(address)
 }
 
 #[cfg(test)]
@@ -79,12 +105,21 @@ mod tests {
     }
 
     #[test]
+    fn sentinels_have_a_default_port_and_their_order_does_not_matter() {
+        let config = parse_url("rediss+sentinel://mover@b, a:1/main").unwrap();
+        assert_eq!((config.address.as_str(), config.is_tls), ("a:1,b:26379/main", true));
+    }
+
+    #[test]
     fn several_masters_and_a_password_are_refused_by_name() {
         for (url, cause) in [
             ("redis://a:1,redis://b:1", "Redlock"),
             ("redis://a:1,b:1", "Redlock"),
             ("redis://:se,c@ret@a:1", "redis_upstream_password_file"),
             ("redis://a:1/3", "database"),
+            ("redis+sentinel://a:1,b:1", "/MASTER"),
+            ("redis+sentinel://a:1,/main", "/MASTER"),
+            ("redis+sentinel://a:1/main/3", "/MASTER"),
             ("a:1", "redis://HOST:PORT"),
         ] {
             assert!(parse_url(url).unwrap_err().contains(cause), "{url}");

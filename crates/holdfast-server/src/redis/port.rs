@@ -47,6 +47,7 @@ impl RedisPort {
         tls: Option<TlsMode>,
         waiting: Arc<WaitingConnections>,
     ) -> Self {
+        upstream.guard_absent_keys(&redis);
         let clients = Arc::new(Clients::of_node(redis.node_id()));
         let listed = clients.clone();
         redis.list_connections_with(move || listed.all().iter().map(|entry| entry.summary()).collect());

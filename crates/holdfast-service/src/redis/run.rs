@@ -1,5 +1,6 @@
 //! Runs commands and scripts on a draft of the key space, and commits it. Read [`job`] first.
 
+pub(super) mod absent;
 pub(super) mod batch;
 mod checks;
 mod command;

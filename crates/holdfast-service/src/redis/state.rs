@@ -18,6 +18,7 @@ use super::run::heavy::HeavyTurns;
 use super::scripts::cache::ScriptCache;
 use super::waiters::key_listeners::KeyListeners;
 use crate::metrics::RedisMetrics;
+use crate::redis::run::absent::OtherStore;
 use crate::service::Service;
 
 /// How the Redis port of a node is set up.
@@ -67,6 +68,8 @@ pub struct RedisService {
     pub(super) redlock_logged: Mutex<Option<Instant>>,
     pub(super) browser_logged: Mutex<Option<Instant>>,
     pub(super) password_logged: OnceLock<()>,
+    /// Set if the node was given an old Redis.
+    pub(super) other_store: OnceLock<Arc<dyn OtherStore>>,
 }
 
 impl RedisService {

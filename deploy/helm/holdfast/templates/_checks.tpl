@@ -24,7 +24,7 @@
   {{- if and (.upstream).url (not .enabled) }}
     {{- fail "redis.upstream needs the Redis port: set redis.enabled to true" }}
   {{- end }}
-  {{- if and (.upstream).url (not (regexMatch "^rediss?://([^:@]+@)?[^@]+$" .upstream.url)) }}
+  {{- if and (.upstream).url (not (regexMatch "^rediss?([+]sentinel)?://([^:@]+@)?[^@]+$" .upstream.url)) }}
     {{- fail "redis.upstream.url must be like redis[s]://[user@]host:port. Put a password into redis.upstream.passwordSecret" }}
   {{- end }}
   {{- if and .sentinel.enabled (not .enabled) }}

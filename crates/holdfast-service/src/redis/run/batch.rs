@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use holdfast_redis::Reply;
 
+use super::absent::Absences;
 use super::job::{Answered, Job, JobKind};
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
@@ -30,9 +31,17 @@ impl RedisService {
         let check_of = |request: &Request| self.command_check(caller, request.command.name);
         let commands = within(deadline, self.prepare(requests, call.caller_name(), check_of)).await?;
         let kind = JobKind::Batch { is_watching: !watches.is_empty() };
-        let job = Arc::new(Job { call, db: caller.db, commands, kind, liveness: liveness.clone(), deadline });
+        let job = Arc::new(Job {
+            call,
+            db: caller.db,
+            commands,
+            kind,
+            liveness: liveness.clone(),
+            deadline,
+            absences: Absences::default(),
+        });
         let begun = Instant::now();
-        let result = self.commit_job(&job).await;
+        let result = self.commit_asking(&job).await;
         self.metrics().count_batch(begun.elapsed());
         let (answered, failure) = match result {
             Ok(done) => {

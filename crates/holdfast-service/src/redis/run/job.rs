@@ -12,6 +12,7 @@ use holdfast_redis::Reply;
 use holdfast_replica::requests::KeyCall;
 use tokio::time::Instant;
 
+use super::absent::Absences;
 use super::command::PreparedCommand;
 use super::takes::TakeCounts;
 use crate::redis::connection::liveness::ClientLiveness;
@@ -30,6 +31,7 @@ pub(super) struct Job {
     pub(super) kind: JobKind,
     pub(super) liveness: Arc<ClientLiveness>,
     pub(super) deadline: Instant,
+    pub(super) absences: Absences,
 }
 
 pub(super) enum JobKind {
@@ -83,6 +85,7 @@ impl Job {
             draft.roll_back(start);
             return Err(TooHeavy);
         }
+        redis.check_absent(draft, self, start, &mut done);
         done.refusal = done.refusal.or_else(|| self.check_effects(draft, commands, start).err());
         if done.refusal.is_some() {
             draft.roll_back(start);
@@ -115,11 +118,14 @@ impl Job {
                 draft.roll_back(start);
                 break;
             }
+            if !done.unasked.is_empty() && !all.answered.replies.is_empty() {
+                break;
+            }
             let closes_draft = done.closes_draft();
             all.append(done);
             let is_slow = command.script.is_some() && begun.elapsed() > BATCH_TIME;
             let is_full = budget != Budget::Light || draft.work() - work_before > LIGHT_WORK;
-            if closes_draft || is_slow || is_full {
+            if closes_draft || is_slow || is_full || !all.unasked.is_empty() {
                 break;
             }
         }
@@ -165,6 +171,8 @@ pub(super) struct Done {
     pub(super) answered: Answered,
     /// The one reply in place of all others, if the commands had no effect.
     pub(super) refusal: Option<Reply>,
+    /// The keys that the [other store](super::absent) must be asked for, before the commands can run.
+    pub(super) unasked: Vec<Key>,
     pub(super) takes: TakeCounts,
     /// A transaction may have selected another database.
     pub(super) db: u8,
@@ -185,6 +193,7 @@ impl Done {
     fn append(&mut self, mut next: Self) {
         self.answered.replies.extend(next.refusal.or(next.answered.replies.pop()));
         self.answered.must_close = next.answered.must_close;
+        self.unasked = next.unasked;
         self.uses_reserve = next.uses_reserve;
         self.taking_commands += next.taking_commands;
         self.takes.add_refused(next.takes);

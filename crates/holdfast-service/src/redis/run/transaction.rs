@@ -8,6 +8,7 @@ use holdfast_core::keys::{Draft, Key};
 use holdfast_redis::{Access, Reply};
 use holdfast_replica::requests::KeyCall;
 
+use super::absent::Absences;
 use super::checks::is_own_take;
 use super::job::{Answered, Job, JobKind};
 use crate::checks::CommandCheck;
@@ -88,8 +89,16 @@ impl RedisService {
         let commands =
             within(deadline, self.prepare(requests, call.caller_name(), |_| check.clone())).await?;
         let kind = JobKind::Transaction(watches);
-        let job = Arc::new(Job { call, db: caller.db, commands, kind, liveness: liveness.clone(), deadline });
-        let result = self.commit_job(&job).await.map_err(error_of);
+        let job = Arc::new(Job {
+            call,
+            db: caller.db,
+            commands,
+            kind,
+            liveness: liveness.clone(),
+            deadline,
+            absences: Absences::default(),
+        });
+        let result = self.commit_asking(&job).await.map_err(error_of);
         check.inspect(|check| check.finish(result.as_ref().err().map(|error| error.code())));
         let done = result.map_err(|error| reply_of(&error))?;
         if let Some(refusal) = done.refusal {

@@ -1,9 +1,11 @@
 //! What one node knows about the move, what it asks the other members, and its background work.
 
 mod health;
+mod left_behind;
 mod maintenance;
 mod members;
 mod observation;
+mod probe;
 mod state;
 mod strays;
 mod traffic;

@@ -5,6 +5,7 @@ mod content;
 mod link;
 mod patterns;
 mod reading;
+mod sentinels;
 mod watcher;
 mod writing;
 
@@ -13,5 +14,6 @@ pub(super) use self::content::{Content, DEADLINE_TOLERANCE_MS, score_of};
 pub(super) use self::link::{Command, Fault, Identity, Link, command};
 pub(super) use self::patterns::{Patterns, name_some, printable};
 pub(super) use self::reading::{Digest, RemoteKey, digests_command, parse_digests};
+pub(super) use self::sentinels::Master;
 pub(super) use self::watcher::{Evidence, Watcher, Write};
 pub(super) use self::writing::{MoveId, Receipts, Replacement, Writer};

@@ -97,7 +97,11 @@ impl Router<'_> {
                 _ = self.upstream.replica().wait_for_stage(|stage| !stage.phase.is_local()) => {}
             }
         };
-        match self.redis.blocking_pop(caller, request, liveness, ended).await {
+        let pop = async {
+            Box::pin(self.redis.check_absent_lists(caller, request)).await?;
+            self.redis.blocking_pop(caller, request, liveness, ended).await
+        };
+        match pop.await {
             Err(reply) if self.has_met_switch(&tried, &reply) && !self.redis.service.is_closing() => Ok(None),
             result => result.map(Some),
         }

@@ -42,7 +42,7 @@ impl Upstream {
             let under_way = Counted::new(&self.under_way);
             // A node that is cut off must take no lock that it cannot confirm.
             let read = self.replica().read(Consistency::Linearizable, |table, _| {
-                self.local().notes.follow(&table.upstream().traffic);
+                self.follow_table(table);
                 (table.upstream_stage(), table.upstream().server.clone())
             });
             let (stage, server) = read.await.map_err(|unanswered| reply_of(&unanswered.into()))?;

@@ -13,13 +13,16 @@ use crate::metrics::MetricWriter;
 
 /// The subjects of [`Upstream::warnings`].
 pub const UPSTREAM_WARNINGS: [&str; 2] = ["redis_upstream", "redis_stray_writes"];
-/// How long the warning lasts after a stray write.
-const STRAY_WARNING_DURATION: Duration = Duration::from_secs(600);
+/// How long the warning lasts after a stray write, or after a refusal of a key that was not taken over.
+const WARNING_DURATION: Duration = Duration::from_secs(600);
+const INHERITED: &str = "this cluster was restored from a backup or recovered, and forwards to the old Redis as that state did. If \
+    there was a take-over since, Redis has stale locks and counters, and fences fall: SET each counter there above the \
+    highest fence that your store has seen. `holdfast redis forget` ends this warning";
 
 impl Upstream {
     /// What is wrong at this node.
     pub fn warnings(&self) -> Vec<Warning> {
-        let found = UPSTREAM_WARNINGS.into_iter().zip([self.problem(), self.stray_warning()]);
+        let found = UPSTREAM_WARNINGS.into_iter().zip([self.upstream_warning(), self.stray_warning()]);
         found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
     }
 
@@ -35,6 +38,16 @@ impl Upstream {
         UpstreamMetrics { phase, forwarded: local.forwarded, strays: local.strays.count }
     }
 
+    fn upstream_warning(&self) -> Option<String> {
+        let mut found = Vec::from_iter(self.problem());
+        let local = self.local();
+        found.extend(local.probed.warnings.iter().cloned());
+        found.extend(local.has_inherited_forwarding.then(|| INHERITED.into()));
+        let refusal = local.left_behind.as_ref().filter(|(at, _)| at.elapsed() < WARNING_DURATION);
+        found.extend(refusal.map(|(_, why)| format!("commands were refused, because {why}")));
+        (!found.is_empty()).then(|| found.join(". Also, "))
+    }
+
     fn problem(&self) -> Option<String> {
         let stage = self.stage();
         if !self.is_configured() {
@@ -46,7 +59,8 @@ impl Upstream {
         if stage.phase == Phase::TakenOver {
             let fault = self.local().strays.fault.clone()?;
             return Some(format!(
-                "no forgotten instance is noticed, because {fault}. Mend that, or if Redis is gone for good, remove --redis-upstream"
+                "new keys outside the patterns may be refused, and no forgotten instance is noticed, because {fault}. Mend \
+                 that, or if Redis is gone for good, remove --redis-upstream"
             ));
         }
         Some(
@@ -58,7 +72,7 @@ impl Upstream {
 
     fn stray_warning(&self) -> Option<String> {
         let (at, names) = self.local().strays.latest.clone()?;
-        (self.stage().phase == Phase::TakenOver && at.elapsed() < STRAY_WARNING_DURATION).then(|| {
+        (self.stage().phase == Phase::TakenOver && at.elapsed() < WARNING_DURATION).then(|| {
             format!(
                 "a program still writes to the old Redis, last to {names}: if these are locks, they can have two holders. \
                  Find it with CLIENT LIST at Redis, and change its address. If they are data, no harm is done"

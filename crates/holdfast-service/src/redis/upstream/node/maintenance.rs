@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use holdfast_core::ClusterVersion;
 use holdfast_core::command::{NoteReach, NoteTraffic};
 use holdfast_core::upstream::{CHANNELS_MAX, Phase, Reach, Server, Stage, Transition};
-use holdfast_redis::Protocol;
+use holdfast_core::{ClusterVersion, LockTable};
 use holdfast_replica::requests::Consistency;
 use tokio::time::sleep;
 
@@ -44,17 +43,6 @@ impl Upstream {
             let is_hurried = self.is_undecided(&self.stage()) || has_problem && self.may_forward();
             sleep(if is_hurried { HURRIED_INTERVAL } else { PROBE_INTERVAL }).await;
         }
-    }
-
-    /// Each probe connects anew, because the address may lead to another server by now.
-    pub(crate) async fn probe(&self, config: &UpstreamConfig) -> Result<Identity, String> {
-        let reached = config.connect(Protocol::Resp2).await.map(|link| link.identity);
-        let mut local = self.local();
-        local.reached = reached.as_ref().ok().cloned();
-        if let Ok(identity) = &reached {
-            local.version = Some(identity.version.clone());
-        }
-        reached.map_err(|fault| self.describe(&fault))
     }
 
     async fn decline_if_in_use(&self) {
@@ -125,13 +113,17 @@ impl Upstream {
         }
     }
 
+    pub(crate) fn follow_table(&self, table: &LockTable) {
+        let mut local = self.local();
+        local.notes.follow(&table.upstream().traffic);
+        local.has_inherited_forwarding = self.is_configured() && table.has_inherited_forwarding();
+        local.left_behind.take_if(|_| table.upstream().phase == Phase::Forwarding);
+    }
+
     async fn commit_notes(&self) -> Infallible {
         loop {
             self.local().observation.take_if(|observation| observation.has_ended());
-            let _ = self
-                .replica()
-                .read(Consistency::Stale, |table, _| self.local().notes.follow(&table.upstream().traffic))
-                .await;
+            let _ = self.replica().read(Consistency::Stale, |table, _| self.follow_table(table)).await;
             let next = self.local().notes.next_commit();
             if let Some(traffic) = next
                 && self.replica().cluster_version() >= ClusterVersion::FOURTH

@@ -34,7 +34,9 @@ pub(crate) const EXPLAIN: Question<Upstream, Vec<Write>, Vec<u64>> =
 /// From now on, notes belong to this generation of the traffic.
 pub(crate) const BEGIN_GENERATION: Question<Upstream, u64, bool> =
     Question::new(&[0x7e, 4], |upstream, generation| {
-        upstream.local().notes.begin_generation(generation);
+        let mut local = upstream.local();
+        local.notes.begin_generation(generation);
+        local.has_inherited_forwarding = false;
         true
     });
 

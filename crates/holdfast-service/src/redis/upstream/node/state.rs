@@ -10,8 +10,12 @@ use holdfast_redis::{Protocol, REDIS_VERSION};
 use holdfast_replica::requests::{Consistency, Unanswered};
 use holdfast_replica::start::NodeReplica;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
+use super::left_behind::LOOKUPS_MAX;
 use super::observation::Observation;
+use super::probe::Probed;
 use super::strays::Strays;
 use super::traffic::Notes;
 use crate::redis::upstream::server::{Fault, Identity, Link, UpstreamConfig};
@@ -32,6 +36,8 @@ pub struct Upstream {
     pub(crate) under_way: AtomicUsize,
     /// The subscribers that do not listen at the upstream. A hand-back waits for them.
     pub(crate) unmirrored: AtomicUsize,
+    /// Bounds the links on which the node asks for keys that were left behind.
+    pub(super) lookups: Semaphore,
     local: Mutex<Local>,
 }
 
@@ -46,6 +52,11 @@ pub(crate) struct Local {
     pub(crate) problem: Option<String>,
     /// The cluster had keys while it was undecided.
     pub(super) has_seen_keys: bool,
+    /// See [`holdfast_core::LockTable::has_inherited_forwarding`].
+    pub(super) has_inherited_forwarding: bool,
+    pub(super) probed: Probed,
+    /// When and why the node has last refused a key that was not taken over.
+    pub(super) left_behind: Option<(Instant, String)>,
     pub(crate) forwarded: u64,
     pub(crate) notes: Notes,
     pub(crate) observation: Option<Observation>,
@@ -84,6 +95,7 @@ impl Upstream {
             has_port: key_bytes_max.is_some(),
             under_way: AtomicUsize::new(0),
             unmirrored: AtomicUsize::new(0),
+            lookups: Semaphore::new(LOOKUPS_MAX),
             local: Mutex::default(),
         });
         upstream.answer_members();
@@ -129,7 +141,12 @@ impl Upstream {
     }
 
     pub(crate) async fn read_state(&self) -> Result<UpstreamState, Unanswered> {
-        self.replica().read(Consistency::Linearizable, |table, _| table.upstream().clone()).await
+        self.replica()
+            .read(Consistency::Linearizable, |table, _| {
+                self.follow_table(table);
+                table.upstream().clone()
+            })
+            .await
     }
 
     /// The stage and the server at some moment of this call.
@@ -152,7 +169,7 @@ impl Upstream {
     /// Opens a link to this server, or says why the node cannot.
     pub(crate) async fn connect(&self, server: &Server, protocol: Protocol) -> Result<Link, String> {
         let Some(config) = &self.config else { return Err(self.lacks_flag()) };
-        let link = Box::pin(config.connect(protocol)).await.map_err(|fault| self.describe(&fault))?;
+        let link = Box::pin(self.open_link(config, protocol)).await.map_err(|fault| self.describe(&fault))?;
         if link.identity.id != server.id {
             return Err(self.reaches_another(server));
         }

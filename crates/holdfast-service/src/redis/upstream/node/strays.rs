@@ -55,7 +55,7 @@ impl Upstream {
             return Ok(());
         }
         let Ok(state) = self.read_state().await else { return Ok(()) };
-        let link = config.connect(Protocol::Resp3).await?;
+        let link = self.open_link(config, Protocol::Resp3).await?;
         let mut watcher = Watcher::start(link, Patterns::of(&state), self.keys_max()).await?;
         let watched = self.replica().wait_for_stage(|stage| stage.phase == Phase::TakenOver).await;
         let mut writes = watcher.first_look().await?;

@@ -1,5 +1,6 @@
 //! Opens a link, and finds out which server it leads to.
 
+use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
 
@@ -20,7 +21,7 @@ use crate::redis::cluster::sentinel::host_and_port;
 /// How a node reaches the old Redis. The files are read for each connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UpstreamConfig {
-    /// `HOST:PORT`.
+    /// `HOST:PORT`, or for Sentinels `HOST:PORT,HOST:PORT/MASTER`.
     pub address: String,
     /// Whether it speaks TLS.
     pub is_tls: bool,
@@ -33,25 +34,31 @@ pub struct UpstreamConfig {
 }
 
 impl UpstreamConfig {
-    pub(crate) async fn connect(&self, protocol: Protocol) -> Result<Link, Fault> {
-        let stream = timeout(TIMEOUT, self.open_stream()).await.unwrap_or(Err(Fault::Timeout))?;
-        let mut link = Link::new(stream, protocol);
+    /// Connects to the master at this `HOST:PORT`.
+    pub(crate) async fn connect(&self, address: &str, protocol: Protocol) -> Result<Link, Fault> {
+        let mut link = self.open(address, protocol).await?;
         self.authenticate(&mut link).await?;
-        greet(&mut link).await?;
+        link.greet().await?;
         link.identity = identify(&mut link).await?;
         Ok(link)
     }
 
-    async fn open_stream(&self) -> Result<Box<dyn Stream>, Fault> {
-        let stream = TcpStream::connect(&self.address).await?;
+    pub(super) async fn open(&self, address: &str, protocol: Protocol) -> Result<Link, Fault> {
+        let stream = timeout(TIMEOUT, self.open_stream(address)).await.unwrap_or(Err(Fault::Timeout))?;
+        Ok(Link::new(stream, protocol))
+    }
+
+    async fn open_stream(&self, address: &str) -> Result<Box<dyn Stream>, Fault> {
+        let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         if !self.is_tls {
             return Ok(Box::new(stream));
         }
-        let host = host_and_port(&self.address).0.to_owned();
+        let host = host_and_port(address).0.to_owned();
         let name = ServerName::try_from(host).map_err(|error| Fault::Unusable(error.to_string()))?;
         match TlsConnector::from(self.tls_config().await?).connect(name, stream).await {
             Ok(stream) => Ok(Box::new(stream)),
+            Err(error) if matches!(error.kind(), ConnectionReset | UnexpectedEof) => Err(Fault::Closed),
             Err(error) => Err(Fault::Unusable(format!(
                 "TLS has failed ({error}). If its CA is a private one, give --redis-upstream-ca-file"
             ))),
@@ -66,7 +73,7 @@ impl UpstreamConfig {
         config.map(Arc::new).map_err(|what| Fault::Unusable(format!("{} {what}", path.display())))
     }
 
-    async fn authenticate(&self, link: &mut Link) -> Result<(), Fault> {
+    pub(super) async fn authenticate(&self, link: &mut Link) -> Result<(), Fault> {
         let Some(path) = &self.password_file else { return Ok(()) };
         let file = read(path).await?;
         let password =
@@ -95,35 +102,41 @@ fn password_in(file: &[u8]) -> Result<&[u8], &'static str> {
     }
 }
 
-/// Sets the protocol, and refuses anything but a single master.
-async fn greet(link: &mut Link) -> Result<(), Fault> {
-    let number = if link.protocol == Protocol::Resp3 { "3" } else { "2" };
-    let fields = match link.call(command(&["HELLO", number])).await {
-        Ok(Reply::Map(fields)) => fields,
-        Ok(flat) => flat.items().chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
-        Err(Fault::Refused { line, .. }) => {
-            return Err(Fault::Unusable(format!(
-                "it needs --redis-upstream-password-file, or is older than Redis 6. It says: {}",
-                line.split(',').next().unwrap_or_default()
-            )));
+impl Link {
+    /// Sets the protocol, and refuses anything but a single master.
+    pub(crate) async fn greet(&mut self) -> Result<(), Fault> {
+        let number = if self.protocol == Protocol::Resp3 { "3" } else { "2" };
+        let fields = match self.call(command(&["HELLO", number])).await {
+            Ok(Reply::Map(fields)) => fields,
+            Ok(flat) => flat.items().chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
+            Err(Fault::Refused { line, .. }) => {
+                return Err(Fault::Unusable(format!(
+                    "it needs --redis-upstream-password-file, or is older than Redis 6. It says: {}",
+                    line.split(',').next().unwrap_or_default()
+                )));
+            }
+            Err(fault) => return Err(fault),
+        };
+        let refused = [
+            (
+                "mode",
+                "cluster",
+                "it is a node of Redis Cluster, which is not supported. Only a single master can be moved",
+            ),
+            (
+                "mode",
+                "sentinel",
+                "it is a Sentinel. Name it as in redis+sentinel://HOST:PORT,HOST:PORT/MASTER",
+            ),
+            ("role", "replica", "it is a replica. Give the address of the master"),
+        ];
+        for (name, value, why) in refused {
+            if fields.contains(&(Reply::bulk(name), Reply::bulk(value))) {
+                return Err(Fault::Unusable(why.into()));
+            }
         }
-        Err(fault) => return Err(fault),
-    };
-    let refused = [
-        (
-            "mode",
-            "cluster",
-            "it is a node of Redis Cluster, which is not supported. Only a single master can be moved",
-        ),
-        ("mode", "sentinel", "it is a Sentinel. Give the address of the master"),
-        ("role", "replica", "it is a replica. Give the address of the master"),
-    ];
-    for (name, value, why) in refused {
-        if fields.contains(&(Reply::bulk(name), Reply::bulk(value))) {
-            return Err(Fault::Unusable(why.into()));
-        }
+        Ok(())
     }
-    Ok(())
 }
 
 async fn identify(link: &mut Link) -> Result<Identity, Fault> {

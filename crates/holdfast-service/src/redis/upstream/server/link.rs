@@ -32,12 +32,25 @@ pub(crate) enum Fault {
     Closed,
     #[error("it has not answered in time")]
     Timeout,
+    #[error(
+        "it takes no new connection, because it has reached its maxclients. Raise that, or close connections there"
+    )]
+    Full,
     #[error(transparent)]
     Reply(#[from] ReplyError),
     #[error("it has refused {command}: {line}")]
     Refused { command: String, line: String },
     #[error("{0}")]
     Unusable(String),
+}
+
+impl Fault {
+    /// Whether a server has accepted the connection and has ended it at once, as a full Redis does.
+    pub(crate) fn is_turned_away(&self) -> bool {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset};
+        matches!(self, Self::Full | Self::Closed)
+            || matches!(self, Self::Io(error) if matches!(error.kind(), BrokenPipe | ConnectionReset))
+    }
 }
 
 /// Which server a link leads to.
@@ -84,6 +97,9 @@ impl Link {
             loop {
                 match self.receive(OWN_REPLY_BYTES_MAX).await? {
                     push @ Reply::Push(_) => self.pushes.push(push),
+                    Reply::Error(error) if error.line.starts_with(b"ERR max number of clients") => {
+                        return Err(Fault::Full);
+                    }
                     Reply::Error(error) => {
                         return Err(Fault::Refused {
                             command: name,

@@ -147,6 +147,32 @@ impl Link {
         self.read_next(&mut &keys[..]).await.map(drop)
     }
 
+    /// Whether each of these sorted keys exists. The inner error is the upstream's refusal of one key.
+    pub(crate) async fn exist(&mut self, keys: &[RemoteKey]) -> Result<Vec<Result<bool, String>>, Fault> {
+        let mut answers = Vec::with_capacity(keys.len());
+        for batch in batches(keys) {
+            match self.select(batch[0].db).await {
+                Ok(()) => {}
+                Err(Fault::Refused { line, .. }) => {
+                    let answer =
+                        if line.starts_with("ERR DB index is out of range") { Ok(false) } else { Err(line) };
+                    answers.extend(vec![answer; batch.len()]);
+                    continue;
+                }
+                Err(fault) => return Err(fault),
+            }
+            self.send(batch.iter().map(|key| vec!["EXISTS".into(), key.name.clone()]).collect()).await?;
+            for _ in batch {
+                answers.push(match self.receive(BYTES_PER_COMMAND).await? {
+                    Reply::Integer(count) => Ok(count > 0),
+                    Reply::Error(error) => Err(String::from_utf8_lossy(&error.line).into()),
+                    _ => return Err(ReplyError::Malformed.into()),
+                });
+            }
+        }
+        Ok(answers)
+    }
+
     /// The upstream's time.
     pub(crate) async fn unix_ms(&mut self) -> Result<u64, Fault> {
         let time = self.call(command(&["TIME"])).await?;

@@ -150,6 +150,7 @@ pub(crate) struct ServeArgs {
     /// The old Redis to move from, as `redis://HOST:PORT` or `rediss://USER@HOST:PORT`
     ///
     /// The Redis port forwards to it until `holdfast redis take-over`. Give all nodes the same.
+    /// Name Sentinels as in `redis+sentinel://HOST:PORT,HOST:PORT/MASTER`.
     #[arg(long, env = "HOLDFAST_REDIS_UPSTREAM", value_name = "URL", hide_env_values = true)]
     pub(crate) redis_upstream: Vec<String>,
     /// File with the password of the old Redis, read for each connection

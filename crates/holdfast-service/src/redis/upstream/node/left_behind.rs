@@ -1,0 +1,96 @@
+//! Asks the upstream for the keys that no take-over has covered. The cluster lacks them, but they may exist.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use holdfast_core::keys::{Draft, Key};
+use holdfast_redis::{Protocol, Reply};
+use tokio::time::{Instant, timeout};
+
+use super::state::Upstream;
+use crate::redis::run::absent::OtherStore;
+use crate::redis::state::RedisService;
+use crate::redis::upstream::server::{Fault, Patterns, RemoteKey, printable};
+
+/// So many lookups run at once.
+pub(super) const LOOKUPS_MAX: usize = 8;
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Upstream {
+    /// From now on, the port treats a key as absent only if the take-over has covered it or the upstream lacks it too.
+    pub fn guard_absent_keys(self: &Arc<Self>, redis: &RedisService) {
+        if self.is_configured() {
+            redis.other_store.get_or_init(|| self.clone());
+        }
+    }
+
+    /// See [`Link::exist`](crate::redis::upstream::server::Link::exist).
+    async fn look_up(&self, keys: &[RemoteKey]) -> Result<Vec<Result<bool, String>>, String> {
+        let config = self.config.as_ref().ok_or_else(|| self.lacks_flag())?;
+        let _permit = self.lookups.acquire().await;
+        // A wait would also delay the commands behind this one on its connection.
+        if let Some(outage) = self.local().probed.outage.clone() {
+            return Err(outage);
+        }
+        let ask = async {
+            let mut link = match self.take_idle_link() {
+                Some(link) => link,
+                None => self.open_link(config, Protocol::Resp2).await?,
+            };
+            let answers = link.exist(keys).await?;
+            self.keep_idle_link(link);
+            Ok(answers)
+        };
+        let Ok(result) = timeout(TIMEOUT, ask).await else {
+            let outage = self.describe(&Fault::Timeout);
+            return Err(self.local().probed.outage.insert(outage).clone());
+        };
+        result.map_err(|fault| self.describe(&fault))
+    }
+}
+
+impl OtherStore for Upstream {
+    fn retain_uncopied(&self, draft: &Draft, keys: &mut Vec<Key>) {
+        let patterns = Patterns::of(draft.upstream());
+        keys.retain(|key| draft.upstream().phase.is_local() && !patterns.cover(key.db().into(), key.name()));
+    }
+
+    fn confirm_absent<'a>(&'a self, keys: &'a [Key]) -> BoxFuture<'a, Vec<Result<(), Arc<str>>>> {
+        let verdict = |answer| {
+            match answer {
+            Ok(false) => Ok(()),
+            Ok(true) => Err(
+                "it is still at the old Redis. If it belongs to a lock, run `holdfast redis hand-back`, and take over again \
+                 with a --match and --db that cover it. Otherwise use it at Redis directly"
+                    .into(),
+            ),
+            Err(line) => Err(format!(
+                "the old Redis does not say whether it has it: {line:.200}. The nodes' user needs EXISTS on all keys. Or \
+                 remove --redis-upstream if the move is over"
+            )
+            .into()),
+        }
+        };
+        Box::pin(async move {
+            match self.look_up(&Vec::from_iter(keys.iter().map(RemoteKey::of))).await {
+                Ok(answers) => answers.into_iter().map(verdict).collect(),
+                Err(fault) => {
+                    let why =
+                        format!("{fault}. Mend that, or if Redis is gone for good, remove --redis-upstream");
+                    vec![Err(why.into()); keys.len()]
+                }
+            }
+        })
+    }
+
+    fn refuse(&self, key: &Key, why: &str) -> Reply {
+        let place = format!("of database {} was not taken over, and {why}", key.db());
+        let mut local = self.local();
+        // An outage has a warning of its own, which ends with it. Warnings are public, so this one names no key.
+        if local.probed.outage.is_none() {
+            local.left_behind = Some((Instant::now(), format!("a key {place}")));
+        }
+        Reply::error(format!("ERR Nothing was done: the key \"{}\" {place}", printable(key.name())))
+    }
+}

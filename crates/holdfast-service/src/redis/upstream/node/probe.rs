@@ -1,0 +1,125 @@
+//! Finds out which server the node reaches, and whether that is fit for a move.
+
+use holdfast_redis::Protocol;
+
+use super::state::Upstream;
+use crate::redis::upstream::server::{Fault, Identity, Link, Master, UpstreamConfig};
+
+/// What the probes have found.
+#[derive(Default)]
+pub(super) struct Probed {
+    master: Option<Master>,
+    /// Idle links to the server that the last probe has reached. They still work when that takes no new connection.
+    links: Vec<Link>,
+    /// The id of the last server that has run the script of a take-over.
+    readable: Option<String>,
+    /// What is wrong although the node can forward.
+    pub(super) warnings: Vec<String>,
+    /// Why the server is not worth waiting for until the next probe succeeds.
+    pub(super) outage: Option<String>,
+}
+
+impl Upstream {
+    pub(crate) async fn probe(&self, config: &UpstreamConfig) -> Result<Identity, String> {
+        let mut warnings = Vec::new();
+        let link = Box::pin(self.examine(config, &mut warnings)).await.map_err(|fault| self.describe(&fault));
+        let mut local = self.local();
+        local.reached = link.as_ref().ok().map(|link| link.identity.clone());
+        local.probed.warnings = warnings;
+        local.probed.outage = link.as_ref().err().cloned();
+        local.probed.links.clear();
+        let link = link?;
+        let identity = link.identity.clone();
+        local.probed.links.push(link);
+        local.version = Some(identity.version.clone());
+        Ok(identity)
+    }
+
+    /// Connects to the master that the last probe has found.
+    pub(super) async fn open_link(&self, config: &UpstreamConfig, protocol: Protocol) -> Result<Link, Fault> {
+        let known = self.local().probed.master.clone();
+        let master = match known {
+            Some(master) => master,
+            None => config.find_master(None).await?,
+        };
+        config.connect(&master.address, protocol).await
+    }
+
+    /// A link in RESP2 that is open already.
+    pub(super) fn take_idle_link(&self) -> Option<Link> {
+        self.local().probed.links.pop().take_if(Link::is_open)
+    }
+
+    pub(super) fn keep_idle_link(&self, link: Link) {
+        let mut local = self.local();
+        if local.reached.as_ref().is_some_and(|reached| reached.id == link.identity.id) {
+            local.probed.links.push(link);
+        }
+    }
+
+    async fn examine(&self, config: &UpstreamConfig, warnings: &mut Vec<String>) -> Result<Link, Fault> {
+        self.follow_sentinels(config, warnings).await?;
+        // Each probe connects anew, because the address may lead to another server by now.
+        let mut link = match self.open_link(config, Protocol::Resp2).await {
+            Err(fault) if fault.is_turned_away() => {
+                let Some(mut link) = self.take_idle_link() else { return Err(fault) };
+                link.greet().await?;
+                warnings.push(format!(
+                    "the old Redis at {} ends new connections at once, as it does at its maxclients. Open connections work. \
+                     Raise maxclients, or close connections there",
+                    config.address
+                ));
+                link
+            }
+            result => result?,
+        };
+        if !config.names_sentinels() && link.has_sentinels().await? {
+            warnings.push(format!(
+                "Sentinels monitor the old Redis at {}, and the nodes would not follow their failover, so a lock could have \
+                 two holders. Give all nodes --redis-upstream redis+sentinel://HOST:PORT,HOST:PORT/MASTER",
+                config.address
+            ));
+        }
+        self.check_readable(&mut link, warnings).await?;
+        Ok(link)
+    }
+
+    async fn follow_sentinels(
+        &self,
+        config: &UpstreamConfig,
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Fault> {
+        let known = self.local().probed.master.clone();
+        match (config.find_master(known.clone()).await, known) {
+            (Ok(master), Some(known)) if master == known => {}
+            (Ok(master), _) => {
+                let probed = &mut self.local().probed;
+                probed.master = Some(master);
+                probed.links.clear();
+            }
+            (Err(fault), Some(known)) => warnings.push(format!(
+                "node {} stays with the old Redis at {} and would miss a failover, because {fault}",
+                self.service.node_id(),
+                known.address
+            )),
+            (Err(fault), None) => return Err(fault),
+        }
+        Ok(())
+    }
+
+    async fn check_readable(&self, link: &mut Link, warnings: &mut Vec<String>) -> Result<(), Fault> {
+        if self.local().probed.readable.as_ref() == Some(&link.identity.id) {
+            return Ok(());
+        }
+        match link.try_reading().await {
+            Ok(()) => self.local().probed.readable = Some(link.identity.id.clone()),
+            Err(Fault::Refused { line, .. }) => warnings.push(format!(
+                "a take-over or hand-back would fail, because the old Redis refuses a script with 1,000 keys: {line:.200}. A \
+                 Redis that is sharded behind one address cannot be moved. Otherwise allow the nodes' user scripts and the \
+                 keys holdfast:move:*"
+            )),
+            Err(fault) => return Err(fault),
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,83 @@
+//! Asks the upstream's Sentinels for its master.
+
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use holdfast_redis::{Protocol, Reply, ReplyError};
+use tokio::time::timeout;
+
+use super::connect::{UpstreamConfig, text_of};
+use super::link::{Fault, Link, command};
+
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What a Sentinel says. The later one is the greater.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Master {
+    /// It rises with each failover.
+    epoch: u64,
+    pub(crate) address: String,
+}
+
+impl UpstreamConfig {
+    pub(crate) fn names_sentinels(&self) -> bool {
+        self.address.contains('/')
+    }
+
+    /// The latest master that a majority of the Sentinels knows. Fewer never lead back behind the `known` one.
+    pub(crate) async fn find_master(&self, known: Option<Master>) -> Result<Master, Fault> {
+        let Some((sentinels, name)) = self.address.split_once('/') else {
+            return Ok(Master { epoch: 0, address: self.address.clone() });
+        };
+        let mut answers = FuturesUnordered::new();
+        for sentinel in sentinels.split(',') {
+            answers
+                .push(async move { (sentinel, timeout(TIMEOUT, self.ask_sentinel(sentinel, name)).await) });
+        }
+        let majority = answers.len() / 2 + 1;
+        let mut masters = Vec::new();
+        let mut faults = Vec::new();
+        while masters.len() < majority
+            && let Some((sentinel, answer)) = answers.next().await
+        {
+            match answer.unwrap_or(Err(Fault::Timeout)) {
+                Ok(master) => masters.push(master),
+                Err(fault) => faults.push(format!("{sentinel}: {fault}")),
+            }
+        }
+        if (1..majority).contains(&masters.len()) {
+            masters.extend(known);
+        }
+        faults.sort_unstable();
+        masters
+            .into_iter()
+            .max()
+            .ok_or_else(|| Fault::Unusable(format!("no Sentinel names the master ({})", faults.join("; "))))
+    }
+
+    async fn ask_sentinel(&self, sentinel: &str, name: &str) -> Result<Master, Fault> {
+        let mut link = self.open(sentinel, Protocol::Resp2).await?;
+        // Sentinels often have no password although their master has one.
+        if link.try_call(command(&["PING"])).await?.is_none() {
+            self.authenticate(&mut link).await?;
+        }
+        let fields = link.call(command(&["SENTINEL", "MASTER", name])).await?;
+        let epoch = fields.items().as_chunks().0.iter().find(|[field, _]| text_of(field) == "config-epoch");
+        let epoch = epoch.and_then(|[_, value]| text_of(value).parse().ok()).unwrap_or(0);
+        // During a failover, only this command names the new master.
+        let place = link.call(command(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name])).await?;
+        let [host, port] = place.items() else { return Err(ReplyError::Malformed.into()) };
+        let [host, port] = [host, port].map(text_of);
+        let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        Ok(Master { epoch, address })
+    }
+}
+
+impl Link {
+    /// Each Sentinel subscribes to one channel at the servers that it monitors.
+    pub(crate) async fn has_sentinels(&mut self) -> Result<bool, Fault> {
+        let reply = self.try_call(command(&["PUBSUB", "NUMSUB", "__sentinel__:hello"])).await?;
+        Ok(reply.is_some_and(|reply| matches!(reply.items(), [_, Reply::Integer(1..)])))
+    }
+}
