@@ -9,7 +9,9 @@ from dataclasses import dataclass
 from typing import NamedTuple, Protocol, cast
 
 import redis
+from redis.backoff import NoBackoff
 from redis.exceptions import LockNotOwnedError
+from redis.retry import Retry
 
 from servers import Address, eventually
 
@@ -32,14 +34,9 @@ class RedisPyLock(ExitStack):
 
     def __init__(self, address: Address) -> None:
         super().__init__()
-        self.connections = 0
-        on_connect = cast(Callable[[], None], self.on_connect)  # redis-py's annotation lacks the connection.
-        self.client = self.enter_context(redis.Redis(*address, socket_timeout=30, redis_connect_func=on_connect))
+        # A repeated release is refused like that of a lost lock, so the client repeats nothing.
+        self.client = self.enter_context(redis.Redis(*address, socket_timeout=30, retry=Retry(NoBackoff(), 0)))
         self.lock = self.client.lock("lock:invoices", timeout=TTL_S, sleep=WORK_S)
-
-    def on_connect(self, connection: redis.Connection) -> None:
-        self.connections += 1
-        connection.on_connect()  # type: ignore[no-untyped-call]
 
     def take(self) -> bool:
         return bool(self.lock.acquire(blocking_timeout=1))
@@ -48,12 +45,10 @@ class RedisPyLock(ExitStack):
         return cast(int, self.client.incr("lock:invoices:fence"))
 
     def release(self) -> bool:
-        connections_before = self.connections
         try:
             self.lock.release()
         except self.not_owned:
-            # redis-py repeats a command on a new connection. The first try may have released the lock.
-            return self.connections > connections_before
+            return False
         return True
 
 
@@ -80,7 +75,8 @@ class Workers(ExitStack):
         self.addresses = addresses
         self.holds: list[Hold] = []
         self.errors: list[Exception] = []
-        self.connected_to: dict[int, Address] = {}
+        # Where each worker has last held the lock.
+        self.served_at: dict[int, Address] = {}
         self.is_over = threading.Event()
         for worker in range(len(addresses)):
             thread = threading.Thread(target=self.work, args=[worker], daemon=True)
@@ -90,7 +86,7 @@ class Workers(ExitStack):
 
     def deploy(self, worker: int, address: Address) -> None:
         self.addresses[worker] = address
-        eventually("the worker's restart", lambda: self.connected_to.get(worker) == address)
+        eventually("the deployed worker's first hold", lambda: self.served_at.get(worker) == address)
 
     def wait_for_holds(self, count: int) -> None:
         wanted = len(self.holds) + count
@@ -109,17 +105,17 @@ class Workers(ExitStack):
             address = self.addresses[worker]
             try:
                 with self.connect(address) as lock:
-                    self.connected_to[worker] = address
                     while address == self.addresses[worker] and not self.is_over.wait(WORK_S):
-                        self.hold_once(lock)
+                        if self.hold_once(lock):
+                            self.served_at[worker] = address
             except Exception as error:
                 self.errors.append(error)
                 self.is_over.wait(0.5)
 
-    def hold_once(self, lock: FencedLock) -> None:
+    def hold_once(self, lock: FencedLock) -> bool:
         valid_until = time.monotonic() + TTL_S
         if not lock.take():
-            return
+            return False
         begun = time.monotonic()
         fence = lock.fence()
         time.sleep(WORK_S)
@@ -128,3 +124,4 @@ class Workers(ExitStack):
         if hold.ended < valid_until:
             self.holds.append(hold)
         hold.was_lost = not lock.release() and time.monotonic() < valid_until
+        return True

@@ -55,7 +55,7 @@ def main(holdfast: str, redis_server: str) -> int:
                 operate(holdfast, cluster, line)
                 workers.wait_for_holds(HOLDS_PER_STEP)
         moved = report(workers)
-    passed = careless.overlaps > 0 and moved == Findings()
+    passed = careless.overlaps > 0 and moved == Findings() and not workers.errors
     verdict = "PASSED" if passed else "FAILED"
     print(f"{verdict}: two holders {careless.overlaps} times with the address alone, {moved.overlaps} with the move")
     return 0 if passed else 1

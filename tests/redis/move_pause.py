@@ -43,6 +43,11 @@ def main():
             estimate_ms = move.take_over("--dry-run", "--observe=0s")["pause_ms"]
             take_over_ms = longest_command_ms(client, move.take_over)
             assert client.dbsize() == KEYS + 1
+            # A hand-back writes only the keys that have changed.
+            renewals = client.pipeline(transaction=False)
+            for number in range(KEYS):
+                renewals.pexpire(f"lock:{number}", 600_000)
+            renewals.execute()
             print(f"| {estimate_ms} | {take_over_ms} | {longest_command_ms(client, move.hand_back)} |")
 
 

@@ -8,6 +8,7 @@ import urllib.request
 import redis
 
 from clusters import Holdfast
+from gate import Gate
 from servers import SingleRedis, eventually, find_redis
 
 BINARY = os.environ.get("HOLDFAST_BINARY")
@@ -31,6 +32,11 @@ class Move(Holdfast):
         self.old.start(OLD_REDIS, *old_flags)
         self.restart(self.ports, self.flag, *flags)
         self.wait_until_served()
+        return self
+
+    def behind_a_gate(self):
+        self.gate = self.enter_context(Gate(self.old.address))
+        self.flag = f"--redis-upstream=redis://{self.gate.address}"
         return self
 
     def restart(self, machines, *flags):
@@ -61,8 +67,14 @@ class Move(Holdfast):
     def take_over(self, *flags, via=None):
         return self.does("redis", "take-over", "--match=lock*", *(flags or ["--observe=0s"]), via=via)
 
-    def hand_back(self, via=None):
-        return self.does("redis", "hand-back", via=via)
+    def hand_back(self, *flags, via=None):
+        return self.does("redis", "hand-back", *flags, via=via)
+
+    def refused_hand_back(self, *flags):
+        done = self.run("redis", "hand-back", *flags)
+        assert done.returncode != 0, done.stdout
+        assert self.status()["store"] == "cluster"
+        return done.stderr
 
     def refusal(self, *flags):
         """What a take-over says that changes nothing."""

@@ -43,7 +43,8 @@ def test_all_types_and_databases_move_both_ways_and_the_cache_stays(move, old_fl
     assert move.take_over()["was_done"]
     assert content(new) == before
     assert new.pttl("lock:hash") / 1000 >= ends - time.monotonic()
-    assert new.get("cache:page") is None
+    with pytest.raises(redis.ResponseError, match="not taken over"):
+        new.get("cache:page")
 
     assert new.incr("lock:fence") == 42
     new.srem("lock:set", "a")
@@ -141,6 +142,8 @@ def test_a_forgotten_instance_is_found_and_keeps_its_fences_in_a_hand_back(move,
     old.mset({f"lock:{number}": "token" for number in range(1000)})
     old.set("lock:expiring", "token", px=2000)
     move.take_over()
+    old.delete("lock:1")
+    old.expire("lock:2", 600)
     eventually("the expiry", lambda: old.incr("cache:hits") and not old.exists("lock:expiring"))
     assert move.status()["problems"] == []
 
@@ -149,12 +152,10 @@ def test_a_forgotten_instance_is_found_and_keeps_its_fences_in_a_hand_back(move,
     leader = move.leader_index()
     assert move.metric(leader, "holdfast_redis_upstream_stray_writes_total") > 0
     assert move.metric(leader, 'holdfast_warning{about="redis_stray_writes"}') == 1
-    stored = ["grep", "-rq", "lock:fence", move.folder / f"data-{move.ports[leader - 1].port}"]
-    eventually("the name in a follower's log", lambda: subprocess.run(stored).returncode == 0)
     move.ports[0].ask("INCR", "lock:fence")
     fence = old.incr("lock:fence")
     move.restart([move.ports[leader]], move.flag)
     move.wait_until_served()
-    move.hand_back()
+    move.hand_back("--missing=drop")
     assert old.incr("lock:fence") == fence + 1
     assert move.status()["problems"] == []

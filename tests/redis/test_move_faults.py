@@ -1,5 +1,6 @@
 """Real workers go through deploy, take-over and hand-back, while nodes and the old Redis fail."""
 
+import re
 import signal
 from contextlib import suppress
 
@@ -8,10 +9,11 @@ import redis
 import redis_lock
 
 from fenced_workers import TTL_S, Findings, RedisPyLock, Workers
+from gate import WRITE
 from libraries.drivers import Java
 from locks import Settings
 from moves import OLD_REDIS
-from servers import SingleRedis, eventually
+from servers import eventually
 
 
 class PythonRedisLock(RedisPyLock):
@@ -49,6 +51,7 @@ class Redisson(Java):
 
 
 LOCKS = RedisPyLock, PythonRedisLock, Redisson
+AS_IN_A_FAILOVER = "Connection|Timeout|Loading|LOADING|the outcome is unknown"
 
 
 def deployed(move, keep):
@@ -63,22 +66,7 @@ def deployed(move, keep):
 
 def go_on(teams):
     for team in teams:
-        team.wait_for_holds(3)
-
-
-@pytest.mark.parametrize("library", [RedisPyLock, PythonRedisLock])
-def test_a_refused_release_counts_as_a_lost_hold_unless_the_client_has_reconnected(keep, library):
-    server = keep(SingleRedis())
-    server.start(OLD_REDIS)
-    lock = keep(library(server.address))
-    assert lock.take()
-    server.address.ask("FLUSHALL")
-    assert not lock.release()
-
-    assert lock.take()
-    server.address.ask("FLUSHALL")
-    server.address.ask("CLIENT", "KILL", "TYPE", "normal")
-    assert lock.release()
+        team.wait_for_holds(6)
 
 
 def test_the_workers_have_two_holders_if_only_the_address_changes(move, keep):
@@ -91,14 +79,16 @@ def test_the_workers_have_two_holders_if_only_the_address_changes(move, keep):
 
 @pytest.mark.parametrize("fault", [None, "kill", "freeze", "lose_quorum"])
 def test_the_workers_never_have_two_holders_during_the_move(move, keep, threads, fault):
-    teams = deployed(move.start(), keep)
+    teams = deployed(move.behind_a_gate().start(), keep)
     take_over = "take-over", "--match=lock*", "--match=redisson*", "--observe=0s" if fault else "--observe=1s"
     for command in (take_over, ("hand-back",)):
         leader = move.leader_index()
         machine, others = move.ports[leader], [index for index in range(3) if index != leader]
-        first_try = threads.submit(move.run, "redis", *command, via=others)
-        if fault:
-            getattr(move, fault)(machine)
+        with move.gate.stop_in_pause(command[0], lambda at=others[0]: move.store(at)) as stop:
+            first_try = threads.submit(move.run, "redis", *command, via=others[:1])
+            stop.wait()
+            if fault:
+                getattr(move, fault)(machine)
         assert first_try.result().returncode == 0 or fault, first_try.result().stderr
         move.does("redis", *command, via=others)
         if fault == "freeze":
@@ -109,6 +99,8 @@ def test_the_workers_never_have_two_holders_during_the_move(move, keep, threads,
         move.wait_until_served()
         go_on(teams)
     assert [team.check() for team in teams] == [Findings()] * 3
+    errors = [f"{type(error).__name__}: {error}" for team in teams for error in team.errors]
+    assert [error for error in errors if not (fault and re.search(AS_IN_A_FAILOVER, error))] == []
 
 
 def test_a_frozen_node_passes_on_no_success_after_the_take_over(move, threads):
@@ -127,20 +119,25 @@ def test_a_frozen_node_passes_on_no_success_after_the_take_over(move, threads):
     "command", [("take-over", "--match=lock*", "--observe=0s"), ("hand-back",)], ids=lambda it: it[0]
 )
 def test_a_pause_ends_by_itself_and_its_frozen_node_overwrites_nothing_later(move, threads, command):
-    move.start().client(move.old.address).mset({f"lock:{number}": 0 for number in range(3000)})
+    move.behind_a_gate().start().client(move.old.address).mset({f"lock:{number}": 0 for number in range(10_000)})
+    counters = [f"lock:{number}" for number in range(0, 10_000, 500)]
+    pause = move.gate.stop_in_pause("take-over", lambda: move.store(0))
     if command == ("hand-back",):
         move.take_over()
-    first_try = threads.submit(move.run, "redis", *command, via=[0])
-    eventually("the pause", lambda: move.store(1) in ("taking_over", "handing_back") or first_try.done())
-    move.freeze(move.ports[0])
-    counters = [f"lock:{number}" for number in range(0, 3000, 500)]
-    eventually("the end of the pause", lambda: move.ports[1].ask("GET", "lock:0"))
-    move.does("redis", *command, via=[1, 2])
-    move.client(move.ports[1]).mset(dict.fromkeys(counters, 1))
+        move.client(move.ports[1]).mset(dict.fromkeys(counters, 1))
+        pause = move.gate.stop_at(WRITE)
+    with pause as stop:
+        first_try = threads.submit(move.run, "redis", *command, via=[0])
+        stop.wait()
+        move.freeze(move.ports[0])
+        eventually("the end of the pause", lambda: move.ports[1].ask("GET", "lock:0"))
+        assert not move.does("redis", *command, via=[1, 2])["was_done"]
+        # The stopped write expects the value 0, so only its token keeps it out.
+        move.client(move.ports[1]).mset(dict.fromkeys(counters, 0) | {"lock:0": 2})
     move.signal(move.ports[0], signal.SIGCONT)
     first_try.result()
     eventually("the end of the first try", lambda: move.status(via=[0])["progress"] is None)
-    assert set(move.ports[0].ask("MGET", *counters)) == {"1"}
+    assert move.ports[0].ask("MGET", *counters) == ["2"] + ["0"] * 19
 
 
 def test_a_waiter_looks_again_if_its_node_has_slept_through_a_switch_and_the_signal(move, threads):

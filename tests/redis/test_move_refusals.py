@@ -13,7 +13,7 @@ IN_A_BRANCH = "if redis.call('get', KEYS[1]) then redis.call('setbit', KEYS[1], 
 def test_what_has_passed_through_stops_the_take_over_until_it_is_forgotten(move):
     move.start()
     for command, cause in [
-        (("GET", "cache:page"), "--match 'cache:*'"),
+        (("GET", "cache:page"), "--match 'cache:page'"),
         (("EVAL", "redis.call('incr', 'fence:' .. KEYS[1])", 1, "lock:a"), '"fence:lock:a"'),
         (("HMGET", "lock:a", "field"), "the command HMGET"),
         (("EVAL", IN_A_BRANCH, 1, "lock:a"), "SETBIT in a script"),
@@ -69,6 +69,26 @@ def test_a_lock_that_is_too_short_to_be_seen_stops_the_take_over(move, threads):
         for client in clients:
             client.pipeline().set("lock:job", "token").delete("lock:job").execute()
     assert "without passing through" in refusal.result()
+
+
+def test_a_script_at_the_port_hides_no_direct_write_to_a_similar_name(move, threads):
+    new, old = move.start().client(move.ports[0]), move.client(move.old.address)
+    refusal = threads.submit(move.refusal, "--dry-run")
+    while not refusal.done():
+        new.eval("-- see the wiki for more information\nreturn redis.call('incr', KEYS[1])", 1, "lock:job")
+        old.incr("lock:job:daily")
+    assert 'a node: "lock:job:daily".' in refusal.result()
+
+
+def test_expiries_and_evictions_do_not_stop_the_take_over(move, threads):
+    old = move.start(old_flags=["--maxmemory", "4mb", "--maxmemory-policy", "allkeys-random"]).client(move.old.address)
+    old.eval("for number = 1, 1000 do redis.call('set', 'lock:' .. number, 'token', 'px', 10 * number) end", 0)
+    taken_over = threads.submit(move.take_over, "--observe=2s")
+    while not taken_over.done():
+        old.set(f"cache:{old.incr('cache:pages')}", "x" * 10_000)
+    taken_over.result()
+    assert old.info()["evicted_keys"] > 0
+    assert move.status()["problems"] == []
 
 
 def test_a_node_with_another_redis_or_none_serves_nothing(move, keep):

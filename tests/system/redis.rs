@@ -11,7 +11,7 @@ mod isolation;
 mod limits;
 mod oracle;
 mod pubsub;
-mod real_redis;
+pub(crate) mod real_redis;
 mod rights;
 mod scripts;
 mod sentinel;

@@ -8,7 +8,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use holdfast_client::Client;
-use holdfast_tests::{Attempt, Cluster, LoopbackHost, Node, PATIENCE, Setup, eventually, holdfast};
+use holdfast_tests::{
+    Attempt, Cluster, LoopbackHost, Node, PATIENCE, RedisConnection, Setup, eventually, holdfast,
+};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -171,6 +173,32 @@ async fn the_redis_port_refuses_keys_until_the_last_node_is_upgraded() {
     }
     all_are_at(&cluster, newest_version(&cluster, 1).await).await;
     assert_eq!(redis.ask("SET job t NX").await, "OK");
+}
+
+#[tokio::test]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_take_over_of_version_4_is_handed_back_only_with_a_confirmation() {
+    let Some(old) = RealRedis::start().await else { return };
+    let mut direct = RedisConnection::open(old.address).await;
+    let cluster = old.behind_a_node().make();
+    let node = cluster.node(1);
+    let post = async |path, body| node.client().post(path, &body, PATIENCE).await.unwrap();
+    node.start_with(&released_program("holdfast-6a26efb"));
+    cluster.ready().await;
+    assert_eq!(ask_until_served(&mut node.redis().await, "MSET order:17 unpaid order:fence 41").await, "OK");
+    post("/v1/redis/take-over", json!({"patterns": ["order:*"], "observe_ms": 0})).await.ok();
+    restart(node, &holdfast()).await;
+    assert_eq!(ask_until_served(&mut node.redis().await, "INCR order:fence").await, "42");
+    direct.ask("MSET order:17 paid order:18 unpaid invoices token").await;
+    node.redis().await.ask("SET invoices other NX").await.has("not taken over");
+
+    let refused = post("/v1/redis/hand-back", json!({})).await;
+    for words in ["order:17", "order:18", "--overwrite"] {
+        assert!(refused.detail().contains(words), "{}", refused.detail());
+    }
+    assert_eq!(direct.ask("MGET order:17 order:18 order:fence").await, "[paid, unpaid, 41]");
+    post("/v1/redis/hand-back", json!({"overwrite": true})).await.ok();
+    assert_eq!(direct.ask("MGET order:17 order:18 order:fence invoices").await, "[unpaid, nil, 42, token]");
 }
 
 fn released_program(program: &str) -> PathBuf {

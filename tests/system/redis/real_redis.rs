@@ -9,13 +9,13 @@ use test_support::{PATIENCE, eventually, require};
 
 const PROGRAM: &str = "/opt/holdfast-redis/bin/redis-server";
 
-pub(super) struct RealRedis {
-    pub(super) address: SocketAddr,
+pub(crate) struct RealRedis {
+    pub(crate) address: SocketAddr,
     process: Child,
 }
 
 impl RealRedis {
-    pub(super) async fn start() -> Option<Self> {
+    pub(crate) async fn start() -> Option<Self> {
         require(Path::new(PROGRAM).exists(), PROGRAM).then_some(())?;
         let address = LoopbackHost::choose().reserve(1)[0].client;
         let mut command = Command::new(PROGRAM);
@@ -33,7 +33,7 @@ impl RealRedis {
     }
 
     /// One node that forwards to this server.
-    pub(super) fn behind_a_node(&self) -> Setup {
+    pub(crate) fn behind_a_node(&self) -> Setup {
         Setup { args: vec![format!("--redis-upstream=redis://{}", self.address)], ..Setup::nodes(1) }
             .with_redis()
     }

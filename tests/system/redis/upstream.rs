@@ -1,6 +1,7 @@
 //! Rights and backups while the port forwards. `tests/redis` has the move itself.
 
-use holdfast_tests::{RedisConnection, Setup};
+use holdfast_tests::{Answer, RedisConnection, Setup};
+use serde_json::json;
 
 use super::real_redis::RealRedis;
 use super::rights::with_certificate;
@@ -54,9 +55,14 @@ async fn a_restored_cluster_still_forwards_and_grants_nothing_without_the_flag()
     for (setup, answer) in [(old.behind_a_node(), "nil"), (Setup::nodes(1).with_redis(), "--redis-upstream")]
     {
         let restored = setup.make();
-        restore_node(&file, &restored, 1, &[]);
+        assert_eq!(restore_node(&file, &restored, 1, &[])["forwards_to_redis"], true);
         restored.start_all();
         restored.ready().await;
         restored.node(1).redis().await.ask("SET job other NX").await.has(answer);
+        let client = restored.client(1);
+        let warns =
+            |status: Answer| status.ok().body["problems"].to_string().contains("restored from a backup");
+        assert_eq!(warns(client.get("/v1/redis/status").await.unwrap()), answer == "nil");
+        assert!(!warns(client.delete("/v1/redis/traffic", &json!({})).await.unwrap()));
     }
 }

@@ -1,0 +1,150 @@
+"""A hand-back overwrites or deletes a key at the old Redis only if the cluster has changed it."""
+
+import random
+import uuid
+from fnmatch import fnmatchcase
+
+import pytest
+import redis
+
+from gate import WRITE
+from moves import OLD_REDIS
+from servers import eventually
+
+
+def groups(result):
+    return {(group["action"], group["database"], group["has_ttl"]): group["examples"] for group in result["groups"]}
+
+
+def strings(client):
+    names = client.keys()
+    return dict(zip(names, client.mget(names), strict=True))
+
+
+def test_a_paid_order_stays_paid_and_an_erased_one_comes_back_only_on_request(move):
+    old, new = move.start().client(move.old.address, decode_responses=True), move.client(move.ports[0])
+    old.mset({"order:17": "unpaid", "order:18": "unpaid", "order:19": "unpaid"})
+    for order in (17, 18):
+        new.set(f"order:{order}:lock", "token", nx=True, ex=600)
+    assert move.status()["keys"] == ["order:*:lock"]
+    dry_run = move.take_over("--match=order:*", "--observe=0s", "--dry-run")
+    assert groups(dry_run)["copy", 0, False] == ["order:17", "order:18", "order:19"]
+    move.take_over("--match=order:*", "--observe=0s")
+    old.mset({"order:17": "paid", "order:19": "paid", "order:20": "unpaid"})
+    old.delete("order:18")
+    new.delete("order:17:lock")
+    new.set("order:19", "cancelled")
+    before = strings(old)
+
+    assert 'lacks keys that the cluster has: "order:18"' in move.refused_hand_back()
+    assert 'since the take-over: "order:19"' in move.refused_hand_back("--missing=drop", "--overwrite")
+    new.set("order:19", "paid")
+    assert groups(move.hand_back("--dry-run", "--missing=write")) == {
+        ("create", 0, False): ["order:18"],
+        ("delete", 0, True): ["order:17:lock"],
+        ("leave", 0, False): ["order:17", "order:19"],
+        ("leave", 0, True): ["order:18:lock"],
+    }
+    assert strings(old) == before
+    move.hand_back("--missing=drop")
+    del before["order:17:lock"]
+    assert strings(old) == before
+
+
+def test_records_that_were_written_after_a_take_over_of_all_keys_stay(move):
+    old, new = move.start().client(move.old.address), move.client(move.ports[0], db=1)
+    for _ in range(2):
+        new.set(str(uuid.uuid4()), "token", nx=True, ex=600)
+    assert (move.status()["keys"], move.status()["databases"]) == (["????????-????-????-????-????????????"], [1])
+    move.take_over("--match=*", "--observe=0s")
+    old.mset({f"record:{number}": number for number in range(10_000)})
+    assert move.hand_back()["keys"] == 2
+    assert old.dbsize() == 10_000
+
+
+def test_a_redis_that_has_restarted_empty_gets_all_keys_on_request(move):
+    move.start().ports[0].ask("MSET", "lock:fence", 41, "lock:job", "token")
+    for flag in ("--missing=write", "--new-redis"):
+        move.take_over()
+        move.old.kill(move.old.address)
+        move.old.start(OLD_REDIS)
+        eventually("the refusal", lambda: '"lock:fence", "lock:job"' in move.refused_hand_back())
+        move.hand_back(flag)
+        assert move.old.address.ask("MGET", "lock:fence", "lock:job") == ["41", "token"]
+
+
+def test_a_hand_back_tells_the_writes_of_an_aborted_one_from_those_of_a_program(move, threads):
+    old = move.behind_a_gate().start().client(move.old.address, decode_responses=True)
+    new = move.client(move.ports[0])
+    old.mset({"lock:changed": "a", "lock:retaken": "a"})
+    move.take_over()
+    new.mset({"lock:changed": "b", "lock:released": "b", "lock:reused": "b", "outside": "b"})
+    new.delete("lock:retaken")
+    with move.gate.stop_at(WRITE, is_delivered=True):
+        assert "not answered in time" in move.refused_hand_back()
+    assert old.get("lock:released") == "b"
+    new.mset({"lock:changed": "c", "lock:retaken": "c", "outside": "c", "lock:fence": 1})
+    new.delete("lock:released", "lock:reused")
+    old.set("lock:reused", "theirs", ex=600)
+
+    with move.gate.stop_at(WRITE) as stop:
+        handed_back = threads.submit(move.hand_back)
+        stop.wait()
+        old.set("lock:fence", 7)  # The hand-back has read this key already.
+    handed_back.result()
+    ours = dict.fromkeys(["lock:changed", "lock:retaken", "outside"], "c")
+    assert strings(old) == ours | {"lock:reused": "theirs", "lock:fence": "7"}
+
+
+NAMES = [
+    start + middle + end
+    for start in ("order", "ord", "{order}", "été")
+    for middle in (":1", ":17", "-*", "")
+    for end in ("", ":lock")
+]
+PATTERNS = ["*", "order*", "order:*", "*:lock", "ord*:1", "*:1?", "[o{]*:lock", "order", "été*"]
+
+
+def write_at_random(chance, client, name):
+    """Returns what `read` gives afterwards."""
+    value = str(chance.choice([chance.randrange(100), chance.random()]))
+    kind, command = chance.choice([("none", "DEL"), ("string", "SET"), ("set", "SADD"), ("list", "RPUSH")])
+    client.delete(name)
+    if kind == "none":
+        return None
+    client.execute_command(command, name, value)
+    return kind, [value], chance.random() < 0.5 and client.expire(name, 600)
+
+
+def read(client, name):
+    kind = client.type(name)
+    readers = {"string": client.mget, "set": client.smembers, "list": lambda it: client.lrange(it, 0, -1)}
+    return None if kind == "none" else (kind, list(readers[kind](name)), client.ttl(name) > 0)
+
+
+def test_each_key_is_as_its_program_left_it_for_any_names_patterns_and_databases(move):
+    move.start()
+    old, new = (
+        [move.client(address, db=db, decode_responses=True) for db in range(3)]
+        for address in (move.old.address, move.ports[0])
+    )
+    keys = [(db, name) for db in range(3) for name in NAMES]
+    for seed in range(12):
+        chance = random.Random(seed)
+        expected = {(db, name): write_at_random(chance, old[db], name) for db, name in keys}
+        patterns, databases = chance.sample(PATTERNS, chance.randint(1, 2)), chance.sample(range(3), seed % 3)
+        move.does("redis", "forget")
+        move.take_over("--observe=0s", *(f"--match={it}" for it in patterns), *(f"--db={db}" for db in databases))
+        chosen = chance.sample(keys, 60)
+        for db, name in chosen[:20]:
+            is_covered = db in (databases or [db]) and any(fnmatchcase(name, pattern) for pattern in patterns)
+            if is_covered or not expected[db, name]:
+                assert read(new[db], name) == expected[db, name], f"seed {seed}"
+                expected[db, name] = write_at_random(chance, new[db], name)
+            else:
+                with pytest.raises(redis.ResponseError, match="not taken over"):
+                    write_at_random(chance, new[db], name)
+        for db, name in chosen[20:]:
+            expected[db, name] = write_at_random(chance, old[db], name)
+        move.hand_back("--missing=drop")
+        assert {(db, name): read(old[db], name) for db, name in keys} == expected, f"seed {seed}"

@@ -1,0 +1,63 @@
+"""The port never treats a key as absent because it was not copied."""
+
+import signal
+
+import pytest
+import redis
+
+from servers import eventually
+
+
+def test_a_key_that_stayed_at_redis_is_refused_in_any_command_and_only_there(move):
+    old, new = move.start().client(move.old.address), move.client(move.ports[0])
+    assert new.set("invoices", "first", nx=True, ex=600)
+    old.set("fence:monthly", 41)
+    old.rpush("permits", 1)
+    move.client(move.old.address, db=1).set("lock:job", "first")
+    move.does("redis", "forget")
+    move.take_over("--db=0", "--observe=0s")
+    for command in [
+        ("SET", "invoices", "second", "NX"),
+        ("SET", "invoices", "second"),
+        ("DEL", "invoices"),
+        ("MGET", "lock:a", "invoices"),
+        ("INCR", "fence:monthly"),
+        ("BLPOP", "permits", 1),
+        ("EVAL", "redis.call('set', KEYS[1], 1) redis.pcall('incr', 'fence:' .. 'monthly')", 1, "lock:a"),
+        ("EVAL", "if not redis.call('get', 'invoices') then error('it is free') end", 0),
+    ]:
+        with pytest.raises(redis.ResponseError, match="still at the old Redis"):
+            new.execute_command(*command)
+    with pytest.raises(redis.ResponseError, match="still at the old Redis"):
+        new.pipeline().set("lock:a", 1).incr("fence:monthly").execute()
+    with pytest.raises(redis.ResponseError, match='"lock:job" of database 1'):
+        move.client(move.ports[1], db=1).set("lock:job", "second", nx=True)
+
+    batch = new.pipeline(transaction=False).incr("lock:a").incr("fresh").incr("fence:monthly").incr("lock:a")
+    first, fresh, refused, second = batch.execute(raise_on_error=False)
+    assert (first, fresh, type(refused), second) == (1, 1, redis.ResponseError, 2)
+    move.wait_for_problem("was not taken over")
+    old.delete("invoices")
+    assert new.set("invoices", "second", nx=True)
+
+    move.hand_back()
+    move.take_over("--match=*", "--observe=0s")
+    assert new.incr("fence:monthly") == 42
+
+
+def test_only_new_keys_outside_the_patterns_depend_on_the_old_redis(move):
+    new = move.start().client(move.ports[0])
+    move.take_over()
+    assert new.incr("known") == 1
+    move.old.nodes[move.old.address].send_signal(signal.SIGSTOP)
+    with pytest.raises(redis.ResponseError, match="remove --redis-upstream"):
+        new.incr("unknown")
+    assert (new.incr("known"), new.incr("lock:unknown")) == (2, 1)
+    move.old.thaw(move.old.address)
+    assert eventually("the old Redis", lambda: new.incr("unknown")) == 1
+
+    move.old.address.ask("ACL", "SETUSER", "default", "resetkeys", "~lock*", "~holdfast:move:*")
+    with pytest.raises(redis.ResponseError, match="needs EXISTS on all keys"):
+        new.incr("forbidden")
+    move.old.address.ask("ACL", "SETUSER", "default", "(+exists ~*)")
+    assert new.incr("forbidden") == 1
