@@ -370,5 +370,5 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not use the old Redis as it should"
-          description: "It does not reach it, reaches another one, or does not forward. holdfast redis status says why."
+          description: "It does not reach it, reaches another one, does not forward, or has refused a key that stayed there. holdfast redis status says why."
           runbook: docs/operate/alerts.md#holdfastredisupstreamunusable
