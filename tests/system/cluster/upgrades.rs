@@ -15,6 +15,9 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+use crate::redis::ask_until_served;
+use crate::redis::real_redis::RealRedis;
+
 /// Clients of the library that lock and unlock until they are told to stop, and one that holds a lock all the time.
 struct Load {
     stop: watch::Sender<bool>,
@@ -187,9 +190,11 @@ async fn a_take_over_of_version_4_is_handed_back_only_with_a_confirmation() {
     cluster.ready().await;
     assert_eq!(ask_until_served(&mut node.redis().await, "MSET order:17 unpaid order:fence 41").await, "OK");
     post("/v1/redis/take-over", json!({"patterns": ["order:*"], "observe_ms": 0})).await.ok();
-    restart(node, &holdfast()).await;
-    assert_eq!(ask_until_served(&mut node.redis().await, "INCR order:fence").await, "42");
+    node.kill();
     direct.ask("MSET order:17 paid order:18 unpaid invoices token").await;
+    node.start();
+    cluster.ready().await;
+    assert_eq!(ask_until_served(&mut node.redis().await, "INCR order:fence").await, "42");
     node.redis().await.ask("SET invoices other NX").await.has("not taken over");
 
     let refused = post("/v1/redis/hand-back", json!({})).await;

@@ -146,8 +146,8 @@ pub struct Traffic {
     pub names: BTreeSet<Blob>,
     /// Descriptions of the commands and sizes that the port lacks.
     pub unsupported: BTreeSet<String>,
-    /// The database and the name of each key that was written at the upstream since the last take-over. Only
-    /// the program 0.4.0 notes them.
+    /// The database and the name of each key that was written at the upstream since the last take-over, if
+    /// that has no record.
     pub strays: BTreeSet<(u32, Blob)>,
 }
 

@@ -27,7 +27,8 @@ impl Story {
     }
 
     fn forwarding_at(version: ClusterVersion) -> Self {
-        let mut story = Self { table: LockTable::default().at_version(version), ..Self::default() };
+        let mut story = Self::default();
+        story.table = LockTable::default().at_version(version);
         story.restore_as(1);
         assert!(story.moves(Transition::Forward(server())));
         story

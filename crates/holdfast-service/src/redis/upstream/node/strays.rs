@@ -4,16 +4,19 @@ use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use holdfast_core::upstream::{Phase, Stage};
+use holdfast_core::command::NoteTraffic;
+use holdfast_core::keys::{Blob, Key};
+use holdfast_core::upstream::{Phase, Stage, TRAFFIC_NAMES_MAX, Traffic};
 use holdfast_redis::Protocol;
 use tokio::time::{Instant, sleep};
 
 use super::state::Upstream;
-use crate::redis::upstream::server::{Fault, Patterns, UpstreamConfig, Watcher, Write, name_some};
+use crate::redis::upstream::server::{Evidence, Fault, Patterns, UpstreamConfig, Watcher, Write, name_some};
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// Scans take at most this share of the upstream's time.
 const PAUSE_PER_SCAN: u32 = 10;
+const STRAYS_PER_COMMIT: usize = 256;
 
 /// What this node has seen while it led.
 #[derive(Default)]
@@ -54,7 +57,10 @@ impl Upstream {
         if !self.leads() {
             return Ok(());
         }
-        let Ok(state) = self.read_state().await else { return Ok(()) };
+        let Ok(mut state) = self.read_state().await else { return Ok(()) };
+        if state.phase == Phase::TakingOver {
+            state.traffic.strays.clear(); // They are those of an earlier take-over.
+        }
         let link = self.open_link(config, Protocol::Resp3).await?;
         let mut watcher = Watcher::start(link, Patterns::of(&state), self.keys_max()).await?;
         let watched = self.replica().wait_for_stage(|stage| stage.phase == Phase::TakenOver).await;
@@ -64,6 +70,9 @@ impl Upstream {
         // A deposed leader would take a hand-back for a forgotten instance.
         while self.leads() && (writes.is_empty() || self.replica().read_stage().await == Ok(watched)) {
             self.note_strays(&writes);
+            if state.extras.record.is_none() {
+                self.commit_strays(&writes, &mut state.traffic.strays).await;
+            }
             sleep(pause).await;
             let begun = Instant::now();
             writes = watcher.look().await?;
@@ -80,6 +89,22 @@ impl Upstream {
         let mut local = self.local();
         local.strays.count += names.len() as u64;
         local.strays.latest = Some((Instant::now(), named));
+    }
+
+    /// Without a record of the take-over, a hand-back learns only from these which keys a program has changed.
+    async fn commit_strays(&self, writes: &[Write], known: &mut BTreeSet<(u32, Blob)>) {
+        let keys = writes.iter().filter_map(|write| match write.evidence {
+            Evidence::Value { db, .. } => Some((db, Blob::new(&write.name))),
+            Evidence::Deleted | Evidence::Reports(_) => None,
+        });
+        let new = keys.filter(|key| key.1.len() <= Key::LEN_MAX && !known.contains(key));
+        let new = Vec::from_iter(new.take(TRAFFIC_NAMES_MAX.saturating_sub(known.len())));
+        for strays in new.chunks(STRAYS_PER_COMMIT) {
+            let traffic = Traffic { strays: strays.iter().cloned().collect(), ..Traffic::default() };
+            if self.replica().propose(NoteTraffic { traffic }).await.is_ok() {
+                known.extend(strays.iter().cloned());
+            }
+        }
     }
 
     fn leads(&self) -> bool {
