@@ -159,6 +159,7 @@ impl KeyGroup {
 /// What a hand-back does with the cluster's copy of a key that has gone from the old Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
+#[non_exhaustive]
 pub enum MissingKeys {
     /// Redis has lost the key, and gets it back.
     Write,

@@ -85,7 +85,7 @@ impl Case<'_> {
                 Some(MissingKeys::Drop) => Decision::Leave,
                 Some(MissingKeys::Write) => Decision::Replace,
                 None if self.request.new_redis => Decision::Replace,
-                None => Decision::Refuse(Obstacle::Missing),
+                Some(_) | None => Decision::Refuse(Obstacle::Missing),
             },
         }
     }
