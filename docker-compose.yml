@@ -19,7 +19,7 @@ x-node: &node
     timeout: 5s
     retries: 3
     start_period: 30s
-  logging:
+  logging: &logging
     driver: json-file
     options: { max-size: 10m, max-file: "3" }
 
@@ -35,10 +35,31 @@ x-environment: &environment
   HOLDFAST_CONFIG: /etc/holdfast/certs/holdfast.toml
   HOLDFAST_TLS: ${HOLDFAST_TLS:-}
 
+# Only these services see the CA's key.
+x-certs: &certs
+  image: ${HOLDFAST_IMAGE:-holdfast:latest}
+  environment:
+    HOLDFAST_TLS: ${HOLDFAST_TLS:-}
+  user: "0:0"
+  network_mode: none
+  read_only: true
+  cap_drop: [ALL]
+  # To give each folder to the user who reads it.
+  cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
+  security_opt: ["no-new-privileges:true"]
+  volumes:
+    - ./deploy/compose:/scripts:ro,z
+    - ${HOLDFAST_CERTS_OUT:-./certs}:/out:z
+    - ca:/ca
+    - n1-certs:/nodes/n1
+    - n2-certs:/nodes/n2
+    - n3-certs:/nodes/n3
+    - n1-data:/var/lib/holdfast:ro
+
 services:
-  # Makes and renews the certificates, then exits. Only this service sees the CA's key.
+  # Makes and renews the certificates, then exits.
   certs:
-    image: ${HOLDFAST_IMAGE:-holdfast:latest}
+    <<: *certs
     # One service builds the image for all: builds of the same image at the same time would conflict.
     build:
       context: .
@@ -47,23 +68,14 @@ services:
         BUILDER_IMAGE: ${HOLDFAST_BUILDER_IMAGE:-rust:1.95-slim-trixie}
         CARGO_PROFILE: ${HOLDFAST_CARGO_PROFILE:-release}
     entrypoint: [/bin/sh, /scripts/make-certs]
-    environment:
-      HOLDFAST_TLS: ${HOLDFAST_TLS:-}
-    user: "0:0"
-    network_mode: none
-    read_only: true
-    cap_drop: [ALL]
-    # To give each folder to the user who reads it.
-    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
-    security_opt: ["no-new-privileges:true"]
-    volumes:
-      - ./deploy/compose:/scripts:ro,z
-      - ${HOLDFAST_CERTS_OUT:-./certs}:/out:z
-      - ca:/ca
-      - n1-certs:/nodes/n1
-      - n2-certs:/nodes/n2
-      - n3-certs:/nodes/n3
-      - n1-data:/var/lib/holdfast:ro
+  # Renews them while the cluster runs.
+  renew-certs:
+    <<: *certs
+    depends_on:
+      certs: { condition: service_completed_successfully }
+    entrypoint: [/bin/sh, /scripts/renew-certs]
+    restart: unless-stopped
+    logging: *logging
   n1:
     <<: *node
     hostname: n1

@@ -36,8 +36,9 @@ class Project:
         return [node for node in self.nodes if not node.is_healthy()]
 
     def down(self):
-        for node in self.nodes:
-            node.stop()
+        for service in self.services.values():
+            if "restart" in service.settings:
+                service.stop()
 
     def source_of(self, volume):
         if volume["type"] == "bind":

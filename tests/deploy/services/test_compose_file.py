@@ -7,6 +7,7 @@ import shutil
 import socket
 import ssl
 import tempfile
+import time
 import unittest
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -119,6 +120,24 @@ class ComposeFile(unittest.TestCase):
         self.assertEqual({path.stat().st_uid for path in [folder, *folder.rglob("*")]}, {CHECKOUT_OWNER})
         modes = {key.parent.name: key.stat().st_mode & 0o777 for key in folder.rglob("*.key")}
         self.assertEqual(modes, {"billing": 0o600, "client": 0o600, "operator": 0o600})
+
+    def test_certificates_that_end_soon_are_renewed_while_the_nodes_run(self):
+        def days_left():
+            tls = ssl.create_default_context(cafile=self.certs / "ca.crt")
+            with tls.wrap_socket(socket.create_connection(("127.0.0.1", 7101)), server_hostname="localhost") as stream:
+                return round((ssl.cert_time_to_seconds(stream.getpeercert()["notAfter"]) - time.time()) / 86400)
+
+        with self.compose_up() as project:
+            certs = project.services["certs"]
+            renewal = project.services["renew-certs"]
+            renewal.stop()
+            certs.run(*certs.command(), "renew", "--all", "--valid-for=33d")
+            eventually("the node has the short certificate", lambda: days_left() == 33)
+            short = (self.certs / "tls.crt").read_text()
+            renewal.start()
+            eventually("the node has a new certificate", lambda: days_left() == 365)
+            self.assertNotEqual((self.certs / "tls.crt").read_text(), short)
+            self.holdfast("acquire", "db")
 
     def test_a_cluster_from_before_certificates_serves_its_plain_clients(self):
         with self.compose_up() as project:

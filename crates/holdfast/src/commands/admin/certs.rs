@@ -17,6 +17,9 @@ use crate::output::{self, duration};
 const CA_DAYS: u16 = 3_650;
 const LIFETIME_MAX: Duration = Duration::from_secs(36_500 * 86_400);
 
+/// How long before its end the certificate of a role is renewed.
+type Window = fn(Role) -> Duration;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum CertsCommand {
     /// Make a certificate authority (CA): ca.crt and revoked.crl for everybody, ca.key for the operator alone
@@ -41,6 +44,9 @@ pub(crate) enum CertsCommand {
         /// Also those that expire later, as when the CA is replaced
         #[arg(long)]
         all: bool,
+        /// For a timer: renew before any warning, at 35 days left, and an operator's certificate only in its last 3 days
+        #[arg(long, conflicts_with = "all")]
+        scheduled: bool,
         #[command(flatten)]
         signing: SigningArgs,
     },
@@ -86,6 +92,11 @@ impl SigningArgs {
     }
 }
 
+fn scheduled_window(role: Role) -> Duration {
+    let days = if role == Role::Operator { 3 } else { 35 };
+    Duration::from_secs(days * 86_400)
+}
+
 fn parse_lifetime(text: &str) -> Result<Duration, String> {
     let lifetime = duration::parse(text)?;
     let is_allowed = (Duration::from_secs(1)..=LIFETIME_MAX).contains(&lifetime);
@@ -101,9 +112,11 @@ pub(crate) fn run(command: CertsCommand) -> Result<(), Failure> {
         }
         CertsCommand::Client(args) => create_folder(Subject::client(&args.name), &args),
         CertsCommand::Operator(args) => create_folder(Subject::operator(&args.name), &args),
-        CertsCommand::Renew { folder, all, signing } => {
-            renew(&folder, if all { LIFETIME_MAX } else { EXPIRY_WARNING }, &signing)
+        CertsCommand::Renew { folder, all: true, signing, .. } => renew(&folder, |_| LIFETIME_MAX, &signing),
+        CertsCommand::Renew { folder, scheduled: true, signing, .. } => {
+            renew(&folder, scheduled_window, &signing)
         }
+        CertsCommand::Renew { folder, signing, .. } => renew(&folder, |_| EXPIRY_WARNING, &signing),
         CertsCommand::Revoke { folder, ca } => revoke(&folder, &ca),
     }
 }
@@ -156,7 +169,7 @@ fn issue(ca: &Authority, subject: &Subject, folder: &Path, args: &SigningArgs) -
 }
 
 /// Renews what expires `within` that time. A folder that cannot be renewed does not stop the others.
-fn renew(parent: &Path, within: Duration, args: &SigningArgs) -> Result<(), Failure> {
+fn renew(parent: &Path, within: Window, args: &SigningArgs) -> Result<(), Failure> {
     let has_the_ca = args.ca.is_none() && parent.join(CA_KEY).exists();
     let ca = Authority::open(if has_the_ca { parent } else { args.ca() }).map_err(failed)?;
     let folders = certificate_folders(parent)?;
@@ -171,12 +184,12 @@ fn renew(parent: &Path, within: Duration, args: &SigningArgs) -> Result<(), Fail
     }
 }
 
-fn renew_folder(ca: &Authority, folder: &Path, within: Duration, args: &SigningArgs) -> Result<(), Failure> {
+fn renew_folder(ca: &Authority, folder: &Path, within: Window, args: &SigningArgs) -> Result<(), Failure> {
     if ca.is_revoked(folder).map_err(failed)? {
         return output::line(&format!("{}: unchanged, revoked", folder.display()));
     }
     let old = ca.inspect(folder).map_err(failed)?;
-    if old.expires > SystemTime::now() + within {
+    if old.expires > SystemTime::now() + within(old.subject.role()) {
         output::line(&format!(
             "{}: unchanged, valid until {}",
             folder.display(),
