@@ -390,3 +390,88 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 14m
         exp_samples: [{labels: '{alertname="HoldfastRedisUpstreamUnusable"}', value: 1}]
+  - interval: 1m # HoldfastSplitBrain
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="other_clusters"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastSplitBrain"}', value: 1}]
+  - interval: 1m # HoldfastFollowerStalled
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="followers"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastFollowerStalled"}', value: 1}]
+  - interval: 1m # HoldfastAddressNotStored
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="address"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastAddressNotStored"}', value: 1}]
+  - interval: 1m # HoldfastClientCertificateExpiring
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="client_certificates"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastClientCertificateExpiring"}', value: 1}]
+  - interval: 1m # HoldfastIssuerKeysMissing
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="issuers"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastIssuerKeysMissing"}', value: 1}]
+  - interval: 1m # HoldfastDiskHangs
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="disk_hangs"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastDiskHangs"}', value: 1}]
+  - interval: 1m # HoldfastSplitBrain, between sites that do not reach each other
+    input_series:
+      - {series: 'holdfast_is_leader{job="holdfast",instance="n1"}', values: '1x30'}
+      - {series: 'holdfast_ready{job="holdfast",instance="n1"}', values: '1x30'}
+      - {series: 'holdfast_is_leader{job="holdfast",instance="n4"}', values: '0x10 1x20'}
+      - {series: 'holdfast_ready{job="holdfast",instance="n4"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastSplitBrain"}', value: 1}]
+  - interval: 1m # HoldfastTargetsMissing, beside another cluster
+    input_series:
+      - {series: 'up{job="holdfast",instance="n1"}', values: '1x10 stale'}
+      - {series: 'up{job="holdfast-other",instance="o1"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastTargetsMissing"}', value: 1}]
+  - interval: 1m # HoldfastLogUnwritable
+    input_series:
+      - {series: 'holdfast_ready_check{job="holdfast",instance="n1",check="log"}', values: '1x10 0x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastLogUnwritable"}', value: 1}]
+  - interval: 1m # HoldfastPeerUnreachable
+    input_series:
+      - {series: 'holdfast_peer_connect_failures_total{job="holdfast",instance="n2",node="3"}', values: '0x10 9+9x20'}
+      - {series: 'holdfast_follower_last_contact_seconds{job="holdfast",instance="n1",node="3"}', values: '0x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastPeerUnreachable"}', value: 1}]

@@ -99,6 +99,21 @@ groups:
           summary: "{{ $labels.file }} of {{ $labels.instance }} is about to expire, or has expired"
           description: "Clients and peers cannot connect to a node whose certificate has expired. Renew it now; the node needs no restart."
           runbook: docs/operate/alerts.md#holdfastcertificatenearlyexpired
+      - alert: HoldfastClientCertificateExpiring
+        expr: max by (job) (holdfast_warning{about="client_certificates"}) == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate of a client of {{ $labels.job }} expires soon"
+          description: "The client will then be disconnected, and lose its locks. holdfast cluster status names it. Renew its certificate."
+          runbook: docs/operate/alerts.md#holdfastclientcertificateexpiring
+      - alert: HoldfastIssuerKeysMissing
+        expr: holdfast_warning{about="issuers"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has no key of an issuer of identity tokens"
+          description: "It refuses all tokens of that issuer. holdfast cluster status names the issuer and the cause."
+          runbook: docs/operate/alerts.md#holdfastissuerkeysmissing
       - alert: HoldfastCertificateReloadFails
         expr: holdfast_certificate_reload_failed == 1
         for: 5m
@@ -118,13 +133,35 @@ groups:
           summary: "No node of {{ $labels.job }} serves"
           description: "There is no leader with a majority, or no node that can serve. Holders cannot renew, so they stop their work; no lease ends. Bring a majority of the nodes back; GET /readyz?verbose on each tells what it lacks."
           runbook: docs/operate/alerts.md#holdfastnotserving
+      - alert: HoldfastTargetsMissing
+        expr: max by (job) (count_over_time(up{job=~"holdfast.*"}[7d])) unless max by (job) (up{job=~"holdfast.*"})
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "All nodes of {{ $labels.job }} have vanished from Prometheus"
+          description: "There is no target left, so no other alert can fire. The pods or their Service were deleted, or the discovery is broken."
+          runbook: docs/operate/alerts.md#holdfasttargetsmissing
+      - alert: HoldfastSplitBrain
+        # A ready leader has a majority, so two of them show two clusters, also if these do not reach each other.
+        expr: >-
+          max by (job) (holdfast_warning{about="other_clusters"}) == 1
+          or count by (job) (holdfast_is_leader == 1 and on (job, instance) holdfast_ready == 1) > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Split brain: two clusters grant the locks of {{ $labels.job }}"
+          description: "A lock can have two holders. An old site or a copy runs beside its successor. Decide which cluster stays, and stop all nodes of the other one."
+          runbook: docs/operate/alerts.md#holdfastsplitbrain
       - alert: HoldfastTwoLeaders
-        expr: sum by (job) (holdfast_is_leader) > 1
+        expr: >-
+          sum by (job) (holdfast_is_leader) > 1
+          unless count by (job) (holdfast_is_leader == 1 and on (job, instance) holdfast_ready == 1) > 1
+          unless max by (job) (holdfast_warning{about=~"other_clusters|disk_hangs"}) == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "Two nodes of {{ $labels.job }} take themselves for the leader"
-          description: "One of them is cut off from the others, has no majority, and grants nothing. Mend the network between the nodes (their peer ports)."
+          description: "One of them is not ready, most likely because it is cut off from the others. Mend the network between the nodes (their peer ports)."
           runbook: docs/operate/alerts.md#holdfasttwoleaders
       - alert: HoldfastLeaderChanges
         expr: max by (job) (increase(holdfast_leader_changes_total[15m])) > 4
@@ -141,6 +178,30 @@ groups:
           summary: "The leader of {{ $labels.job }} does not hear of node {{ $labels.node }}"
           description: "For {{ $value | humanizeDuration }}. The node is down, or the way to its peer port is closed. If it is gone for good, remove it and let another one in."
           runbook: docs/operate/alerts.md#holdfastfollowersilent
+      - alert: HoldfastFollowerStalled
+        expr: holdfast_warning{about="followers"} == 1 unless on (job) holdfast_follower_last_contact_seconds > 30
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A follower of {{ $labels.job }} stores no log entries"
+          description: "It answers the leader and makes no progress, so it is no help against a failure. holdfast cluster status names it. Look at its disk and its log."
+          runbook: docs/operate/alerts.md#holdfastfollowerstalled
+      - alert: HoldfastPeerUnreachable
+        expr: rate(holdfast_peer_connect_failures_total[2m]) > 0 and on (job, node) holdfast_follower_last_contact_seconds < 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not reach node {{ $labels.node }}"
+          description: "The leader reaches that node, so the cluster serves, but it may not survive the loss of the leader. Mend the network between the two peer ports."
+          runbook: docs/operate/alerts.md#holdfastpeerunreachable
+      - alert: HoldfastAddressNotStored
+        expr: holdfast_warning{about="address"} == 1
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster does not store the new address of {{ $labels.instance }}"
+          description: "New members will not reach this node. holdfast cluster status says why the leader refuses the address."
+          runbook: docs/operate/alerts.md#holdfastaddressnotstored
       - alert: HoldfastFollowerLags
         expr: max by (job, node) (holdfast_follower_lag_entries) > 10000
         for: 2m
@@ -194,6 +255,22 @@ groups:
           summary: "The disk of {{ $labels.instance }} is full"
           description: "{{ $value | humanize1024 }}B are free. The node takes no new acquires and does not lead. Make room: it serves again by itself."
           runbook: docs/operate/alerts.md#holdfastdiskfull
+      - alert: HoldfastDiskHangs
+        expr: holdfast_warning{about="disk_hangs"} == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} hangs"
+          description: "A write or fsync of the log does not return, so the node stores nothing. Repair the disk, and stop no other node meanwhile."
+          runbook: docs/operate/alerts.md#holdfastdiskhangs
+      - alert: HoldfastLogUnwritable
+        expr: holdfast_ready_check{check="log"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to its data directory"
+          description: "The file system is read-only or full, or no file descriptor is left. GET /readyz?verbose tells which it is."
+          runbook: docs/operate/alerts.md#holdfastlogunwritable
       - alert: HoldfastDiskNearlyFull
         expr: >-
           (holdfast_disk_free_bytes < 16 * holdfast_disk_free_min_bytes

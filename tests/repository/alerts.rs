@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use holdfast_replica::requests::{CheckKind, Severity};
+
 use crate::files;
 
 const ALERTS: &str = "monitoring/alerts.yml";
@@ -52,4 +54,54 @@ fn alerts_and_their_documentation_match() {
     let missing = names.difference(&explained).map(|name| format!("{name} is not explained"));
     let superfluous = explained.difference(&names).map(|name| format!("{name} is no alert"));
     files::none(&missing.chain(superfluous).collect::<Vec<_>>(), "alerts and their explanations");
+}
+
+/// What the alert of a check must read: the check's own series, or the measurement behind it.
+fn series_of(check: CheckKind) -> String {
+    let measurement = match check.subject() {
+        "running" | "membership" | "leader" | "recovery" => "holdfast_ready == 0",
+        "backups" => "holdfast_backup_failures_total",
+        "certificates" => "holdfast_certificate_",
+        "descriptors" => "process_open_fds",
+        "disk" => "holdfast_disk_free_bytes",
+        "log_lines" => "holdfast_log_lines_dropped_total",
+        "own_store" => "holdfast_node_store_stopped",
+        "redis_memory" => "holdfast_redis_key_bytes",
+        "stalls" => "holdfast_stalls_total",
+        "syncs" => "holdfast_log_sync_duration_seconds",
+        "wall_clock" => "holdfast_wall_clock_ahead_seconds",
+        subject => return format!("=\"{subject}\"}}"),
+    };
+    measurement.into()
+}
+
+#[test]
+fn every_check_above_a_hint_has_an_alert_that_reads_it() {
+    let text = files::text(Path::new(ALERTS));
+    let alerts = alerts(&text);
+    for check in CheckKind::ALL {
+        let Some(alert) = check.alert() else {
+            assert_eq!(check.severity(), Severity::Hint, "{check:?} has no alert");
+            continue;
+        };
+        let series = series_of(*check);
+        assert!(
+            alerts.iter().any(|(name, body)| *name == alert && body.contains(&series)),
+            "{alert} does not read {series}"
+        );
+    }
+}
+
+#[test]
+fn the_manual_has_the_table_of_checks() {
+    let page = files::text(Path::new("docs/operate/health.md"));
+    let row = |check: &CheckKind| {
+        let words = format!("{:?} | {:?}", check.severity(), check.restart()).to_lowercase();
+        let link = |alert: &str| {
+            format!("[{}](alerts.md#{})", alert.trim_start_matches("Holdfast"), alert.to_lowercase())
+        };
+        format!("| `{}` | {words} | {} |", check.subject(), check.alert().map_or_else(|| "none".into(), link))
+    };
+    let missing: Vec<_> = CheckKind::ALL.iter().map(row).filter(|row| !page.contains(row)).collect();
+    files::none(&missing, "rows that docs/operate/health.md lacks");
 }

@@ -1,5 +1,6 @@
 //! Logs, metrics, alerts, traces and `holdfast top`.
 
+mod health;
 mod logs;
 mod metrics;
 pub(crate) mod monitoring;

@@ -2,7 +2,7 @@
 
 pub(crate) mod backups;
 mod damage;
-mod disk_full;
+pub(crate) mod disk_full;
 mod durability;
 mod moved_data_dir;
 mod reverted_disks;

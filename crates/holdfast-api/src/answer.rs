@@ -371,6 +371,15 @@ pub struct Cluster {
     /// The health of the cluster.
     #[serde(default)]
     pub health: ClusterHealth,
+    /// What deserves a look and leaves the health `ok`, for people. Left out if there is nothing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub hints: Vec<String>,
+    /// Those of the health's reasons that forbid a rolling restart.
+    #[serde(default)]
+    pub restart_blockers: Vec<String>,
+    /// The members that do not answer, or are not ready. Left out if all serve.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unready_ids: Vec<u64>,
     /// Who came in without TLS within the last day, at members with `tls = "both"`. Left out if nobody did.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub plain_callers: Vec<PlainCaller>,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use holdfast_service::node::{PeerStats, RefusalReason, Warning};
+use holdfast_service::node::{CheckKind, PeerStats, RefusalReason, Severity, Warning};
 
 use crate::metrics::{CloseReason, ConnectionMetrics};
 use crate::process::{self, Stalls};
@@ -21,8 +21,15 @@ const WARNING_DURATION: Duration = Duration::from_secs(10);
 const DESCRIPTORS_WARNING_PERCENT: u64 = 90;
 /// The warning threshold for memory, relative to the cgroup's limit.
 const MEMORY_WARNING_PERCENT: u64 = 80;
-/// The subjects of the warnings that this module reports.
-pub(crate) const ABOUT: [&str; 6] = ["descriptors", "clients", "strangers", "memory", "stalls", "log_lines"];
+/// The checks of this module.
+const CHECKS: [CheckKind; 6] = [
+    CheckKind::Descriptors,
+    CheckKind::Clients,
+    CheckKind::Strangers,
+    CheckKind::Memory,
+    CheckKind::Stalls,
+    CheckKind::LogLines,
+];
 
 /// The subjects that a busy machine causes and that heal by themselves. They have a log target of their own.
 const TRANSIENT: [&str; 6] = ["leader", "recovery", "syncs", "lag", "followers", "stalls"];
@@ -132,8 +139,7 @@ impl HealthMonitor {
                 )
             }),
         ];
-        let found = ABOUT.into_iter().zip(found);
-        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
+        Warning::of(CHECKS.into_iter().zip(found))
     }
 }
 
@@ -162,6 +168,8 @@ pub(crate) async fn watch(
     node_id: u64,
     find: impl Fn() -> Problems + Clone + Send + 'static,
 ) {
+    // The members hear of this node at once. What a starting node lacks is not worth a log line.
+    let _ = tokio::task::spawn_blocking(find.clone()).await;
     let mut before = Instant::now();
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -177,20 +185,24 @@ pub(crate) async fn watch(
     }
 }
 
-/// Failed checks and warnings: the description of each, by kind and subject.
-pub(crate) type Problems = BTreeMap<(&'static str, &'static str), String>;
+/// The description of each failed check.
+pub(crate) type Problems = BTreeMap<CheckKind, String>;
 
 /// Logs what is new and what is over.
 fn log_changes(node_id: u64, before: &Problems, now: &Problems) {
-    for ((kind, about), detail) in now.iter().filter(|(key, _)| !before.contains_key(*key)) {
-        if TRANSIENT.contains(about) {
+    let words =
+        |check: &CheckKind| if check.severity() == Severity::Unready { "not ready" } else { "warning" };
+    for (check, detail) in now.iter().filter(|(key, _)| !before.contains_key(*key)) {
+        let kind = words(check);
+        let about = check.subject();
+        if TRANSIENT.contains(&about) {
             tracing::warn!(target: "holdfast_server::health::transient", node_id, about, "{kind}: {detail}");
         } else {
             tracing::warn!(node_id, about, "{kind}: {detail}");
         }
     }
-    for (kind, about) in before.keys().filter(|key| !now.contains_key(*key)) {
-        tracing::info!(node_id, about, "{kind}: over");
+    for check in before.keys().filter(|key| !now.contains_key(*key)) {
+        tracing::info!(node_id, about = check.subject(), "{}: over", words(check));
     }
 }
 
@@ -207,7 +219,7 @@ mod tests {
         let warnings = monitor.warnings(clients, peers, now).into_iter();
         // Ignores the warnings that depend on the test machine.
         warnings
-            .map(|warning| warning.about)
+            .map(|warning| warning.about.name())
             .filter(|about| !["descriptors", "memory"].contains(about))
             .collect()
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_access::IssuerKey;
-use holdfast_service::node::Warning;
+use holdfast_service::node::{CheckKind, Warning};
 use holdfast_service::{KeySource, Service};
 use holdfast_tls::{Certificates, ca_file_client_config, service_client_config};
 use http_body_util::{BodyExt, Empty, Limited};
@@ -24,8 +24,6 @@ use tokio::io::AsyncReadExt;
 
 use crate::config::{IssuerConfig, KeyLocation, parse_key_url};
 
-/// The subject of [`warning`].
-pub(crate) const ABOUT: &str = "issuers";
 const DOCUMENT_LEN_MAX: usize = 1 << 20;
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 const FETCH_INTERVAL: Duration = Duration::from_secs(300);
@@ -108,7 +106,8 @@ impl KeySource for IssuerKeys {
 pub(crate) fn warning(service: &Service) -> Option<Warning> {
     const ADVICE: &str = "Check the way to the issuer, the system's CAs (the package ca-certificates) and the option `issuers`";
     let problems = service.issuer_problems().join("; ");
-    (!problems.is_empty()).then(|| Warning { about: ABOUT, detail: format!("{problems}. {ADVICE}") })
+    (!problems.is_empty())
+        .then(|| Warning { about: CheckKind::Issuers, detail: format!("{problems}. {ADVICE}") })
 }
 
 /// The client for one load. The CA and the token are read each time, because they rotate. It follows no redirects.

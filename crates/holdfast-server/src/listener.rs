@@ -78,7 +78,7 @@ impl<P: Protocol> Listener<P> {
                 never = &mut follow_limits => match never {},
                 Some(ended) = tasks.join_next() => log_panic(ended),
                 _ = sweep.tick() => {
-                    registry.close_invalid();
+                    registry.check_certificates(&self.port.transport.expiring_clients);
                     self.metrics.count_closed(CloseReason::Idle, registry.close_idle(SWEEP_INTERVAL));
                     let batch = if acceptor.is_out_of_descriptors() { EVICTION_BATCH } else { 0 };
                     self.metrics.count_closed(CloseReason::Limit, registry.evict(batch.max(self.excess(&tasks))));

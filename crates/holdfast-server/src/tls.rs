@@ -1,18 +1,19 @@
 //! How a node's ports are secured: its certificates, their reloading, and the warnings about them.
 
+mod expiring_clients;
+
 use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use holdfast_service::node::Warning;
+use holdfast_service::node::{CheckKind, Warning};
 use holdfast_tls::{CHECK_INTERVAL, Certificates, NodeTls, TlsMode};
 
+pub(crate) use self::expiring_clients::ExpiringClients;
 use crate::metrics::TlsMetrics;
 
-/// The subjects of the warnings that this module reports.
-pub(crate) const ABOUT: [&str; 2] = ["certificates", "plain"];
 /// How many different refusals are logged within [`LOG_INTERVAL`]. All are counted.
 const LOGGED_REFUSALS_MAX: usize = 20;
 /// The same refusal is logged once within this time.
@@ -23,6 +24,7 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct Transport {
     pub(crate) tls: Option<NodeTls>,
     pub(crate) metrics: Arc<TlsMetrics>,
+    pub(crate) expiring_clients: ExpiringClients,
     /// An address of the node that other machines can reach.
     exposed: Option<SocketAddr>,
     logged_refusals: Mutex<Vec<(Instant, String)>>,
@@ -33,6 +35,7 @@ impl Transport {
         Self {
             metrics: Arc::new(TlsMetrics::new(tls.as_ref().map(|tls| tls.certificates().clone()))),
             tls,
+            expiring_clients: ExpiringClients::default(),
             exposed: bound.iter().copied().find(|address| !address.ip().to_canonical().is_loopback()),
             logged_refusals: Mutex::default(),
         }
@@ -68,10 +71,14 @@ impl Transport {
         }
     }
 
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = Warning> + use<> {
-        let found =
-            ABOUT.into_iter().zip([self.certificates().and_then(certificate_warning), self.plain_warning()]);
-        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? }))
+    pub(crate) fn warnings(&self) -> Vec<Warning> {
+        let now = SystemTime::now();
+        let mut warnings = Warning::of([
+            (CheckKind::ClientCertificates, self.expiring_clients.warning(now)),
+            (CheckKind::Plain, self.plain_warning()),
+        ]);
+        warnings.extend(self.certificates().and_then(|certificates| certificate_warning(certificates, now)));
+        warnings
     }
 
     fn plain_warning(&self) -> Option<String> {
@@ -109,10 +116,21 @@ pub async fn reload_certificates(certificates: &Certificates) {
     }
 }
 
-fn certificate_warning(certificates: &Certificates) -> Option<String> {
-    let mut all = certificates.expiry_warnings(SystemTime::now());
-    all.extend(certificates.reload_error().map(|error| format!("the previous files stay in use: {error}")));
-    (!all.is_empty()).then(|| all.join("; "))
+/// Tells all problems of the node's own certificates, under the worst check that fails.
+fn certificate_warning(certificates: &Certificates, now: SystemTime) -> Option<Warning> {
+    let error = certificates.reload_error();
+    let expiries = certificates.expiries();
+    let about = match error {
+        Some(_) => CheckKind::CertificateFiles,
+        None if expiries.iter().any(|expiry| expiry.at < now) => CheckKind::CertificateExpired,
+        None if expiries.iter().any(|expiry| expiry.is_urgent(now)) => CheckKind::CertificateEnding,
+        None => CheckKind::Certificates,
+    };
+    let mut all = certificates.expiry_warnings(now);
+    all.extend(error.map(|error| {
+        format!("the previous files stay in use: {error}. Repair the certificate folder before a restart")
+    }));
+    (!all.is_empty()).then(|| Warning { about, detail: all.join("; ") })
 }
 
 #[cfg(test)]
@@ -127,7 +145,7 @@ mod tests {
             (["127.0.0.1:1", "10.0.0.1:2"], 1),
         ] {
             let transport = Transport::new(None, &bound.map(|address| address.parse().unwrap()));
-            assert_eq!(transport.warnings().count(), count, "{bound:?}");
+            assert_eq!(transport.warnings().len(), count, "{bound:?}");
         }
     }
 }

@@ -30,7 +30,7 @@ pub use error::{ServiceError, ServiceResult};
 /// Backups as files, and what is made of them while no node runs.
 pub use holdfast_replica::backup;
 pub use holdfast_replica::requests::{Consistency, Delivery};
-pub use metrics::{MetricWriter, REDIS_WARNINGS, ServiceMetrics};
+pub use metrics::{MetricWriter, ServiceMetrics};
 pub use operation::{Operation, Requires, Scope};
 pub use operations::{Include, ListOrder, LockInfo, StateLock, Update};
 pub use overview::{Sample, Selection};
@@ -42,7 +42,7 @@ pub mod node {
     pub use holdfast_replica::leader::{ForceMode, Promotion};
     pub use holdfast_replica::network::{PeerStats, RefusalReason};
     pub use holdfast_replica::raft::PoisonEntry;
-    pub use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Warning};
+    pub use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Severity, Warning};
     pub use holdfast_replica::runtime::env::PeerLane;
     pub use holdfast_replica::runtime::{Timing, TokioRuntime, histogram, request_timing};
     pub use holdfast_replica::start::{NodeOptions, OpenError, StartMode};

@@ -12,8 +12,8 @@ pub(crate) use self::access::{AccessMetrics, CALLER_SERIES_MAX, IssuerStatus, Re
 pub(crate) use self::backups::BackupMetrics;
 pub(crate) use self::locks::{AcquireCounter, LockMetrics, LockScrape};
 pub use self::out::MetricWriter;
+pub use self::redis::RedisMetrics;
 pub(crate) use self::redis::RedisScrape;
-pub use self::redis::{REDIS_WARNINGS, RedisMetrics};
 
 /// The values of one scrape.
 #[derive(Debug)]

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use holdfast_api::latest::JoinRequest;
 use holdfast_core::LockTable;
 use holdfast_replica::network::PeerStats;
-use holdfast_replica::requests::{Consistency, NodeStatus, Vitals, Warning};
+use holdfast_replica::requests::{CheckKind, Consistency, NodeStatus, Vitals, Warning};
 use holdfast_replica::start::{NodeOptions, NodeReplica, OpenError, open};
 use holdfast_tls::{Certificates, NodeTls};
 use tokio::sync::Semaphore;
@@ -121,31 +121,32 @@ impl Service {
         self.replica.status()
     }
 
-    /// What is wrong with this node's Redis port.
-    pub fn redis_warnings(&self) -> Vec<Warning> {
+    /// What is wrong with this node's Redis port and its backups.
+    pub fn warnings(&self) -> Vec<Warning> {
         // A stale read never waits.
         let bytes = self.replica.read(Consistency::Stale, |table, _| table.key_usage().bytes).now_or_never();
-        self.redis_metrics.warnings(bytes.and_then(Result::ok).unwrap_or(0))
+        let mut warnings = self.redis_metrics.warnings(bytes.and_then(Result::ok).unwrap_or(0));
+        if self.backups.summary().is_failing {
+            let detail =
+                "its last scheduled backup has failed: see its log, and the disk of its backup folder";
+            warnings.push(Warning { about: CheckKind::Backups, detail: detail.into() });
+        }
+        warnings
     }
 
-    /// Updates what this node reports to the members. Each warning has a subject and a text. Call it once a second.
-    pub fn publish_vitals(&self, mut warnings: Vec<(String, String)>) {
+    /// Updates what this node reports to the members. Call it once a second.
+    pub fn publish_vitals(&self, warnings: &[Warning]) {
         let (status, now, backups) = (self.status(), SystemTime::now(), self.backups.summary());
         let ms = |span: Duration| span.as_millis() as u64;
         let expiries = self.certificates.iter().flat_map(|certificates| certificates.expiries());
         let first_expiry = expiries.map(|expiry| expiry.at).min();
-        if backups.is_failing {
-            let detail =
-                "its last scheduled backup has failed: see its log, and the disk of its backup folder";
-            warnings.push(("backups".into(), detail.into()));
-        }
         self.replica.publish_vitals(Vitals {
             free_bytes: status.free_bytes,
             total_bytes: status.total_bytes,
             certificates_expire_in_ms: first_expiry.map(|at| ms(at.duration_since(now).unwrap_or_default())),
             last_backup_ms_ago: backups.newest.map(|at| ms(now.duration_since(at).unwrap_or_default())),
             backup_every_ms: backups.every.map(ms),
-            warnings,
+            warnings: warnings.iter().map(|it| (it.about.name().into(), it.detail.clone())).collect(),
         });
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::certificates::{Certificates, Snapshot, lock};
 use crate::chain::Certificate;
+use crate::expiry::Expiry;
 use crate::explain::{Rejection, other_side};
 use crate::identity::Identity;
 
@@ -40,6 +41,11 @@ impl AcceptedCertificate {
     /// Whose certificate it is.
     pub fn identity(&self) -> &Arc<Identity> {
         &self.identity
+    }
+
+    /// When it expires.
+    pub fn expiry(&self) -> Expiry {
+        Expiry::of_leaf(&self.chain[0])
     }
 
     /// Checks that a handshake would still succeed. It verifies signatures only if a date of the chain has passed or

@@ -7,6 +7,8 @@ use crate::files::{CA_CRT, TLS_CRT};
 
 /// From this long before a certificate expires, `holdfast certs renew` renews it. No warning comes earlier.
 pub const EXPIRY_WARNING: Duration = Duration::from_secs(30 * 86_400);
+/// From this long before a certificate expires, its end is urgent.
+const EXPIRY_URGENT: Duration = Duration::from_secs(7 * 86_400);
 
 /// When a certificate in use expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,19 +23,18 @@ pub struct Expiry {
 }
 
 impl Expiry {
+    /// The expiry of the first certificate of a chain.
+    pub(crate) fn of_leaf(leaf: &Certificate) -> Self {
+        Self { file: TLS_CRT, at: leaf.until, lifetime: lifetime(leaf), is_ca: false }
+    }
+
     /// The expiries of a chain and of the CAs above it. Without a trusted CA above it, that of the last CA stands in.
     pub(crate) fn of_chain(chain: &[Certificate], cas: &[Certificate]) -> Vec<Self> {
-        let lifetime = |of: &Certificate| of.until.duration_since(of.from).unwrap_or_default();
         let mut above = issuers(chain, cas);
         if !above.iter().any(|ca| cas.contains(ca)) {
             above.extend(cas.iter().max_by_key(|ca| ca.until));
         }
-        let own = chain.first().map(|own| Self {
-            file: TLS_CRT,
-            at: own.until,
-            lifetime: lifetime(own),
-            is_ca: false,
-        });
+        let own = chain.first().map(Self::of_leaf);
         let above = above.into_iter().map(|ca| Self {
             file: if cas.contains(ca) { CA_CRT } else { TLS_CRT },
             at: ca.until,
@@ -43,10 +44,19 @@ impl Expiry {
         own.into_iter().chain(above).collect()
     }
 
-    /// A warning in the last quarter of the lifetime. Tools that renew by themselves do so with a third or a half left.
+    /// Whether it is in the last quarter of its lifetime. Tools that renew by themselves do so with a third or a half left.
+    pub fn is_near(&self, now: SystemTime) -> bool {
+        now + EXPIRY_WARNING.min(self.lifetime / 4) >= self.at
+    }
+
+    /// Whether it is in the last tenth of its lifetime, and in its last week.
+    pub fn is_urgent(&self, now: SystemTime) -> bool {
+        now + EXPIRY_URGENT.min(self.lifetime / 10) >= self.at
+    }
+
     pub(crate) fn warning(&self, now: SystemTime) -> Option<String> {
         let when = match self.at.duration_since(now) {
-            Ok(left) if left > EXPIRY_WARNING.min(self.lifetime / 4) => return None,
+            Ok(_) if !self.is_near(now) => return None,
             Ok(left) => match left.as_secs().div_ceil(86_400) {
                 0 | 1 => "ends within a day".to_owned(),
                 days => format!("ends in {days} days"),
@@ -60,4 +70,8 @@ impl Expiry {
         };
         Some(format!("{what} {when}, at {}. {remedy}", humantime::format_rfc3339_seconds(self.at)))
     }
+}
+
+fn lifetime(of: &Certificate) -> Duration {
+    of.until.duration_since(of.from).unwrap_or_default()
 }

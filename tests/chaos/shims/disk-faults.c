@@ -1,6 +1,6 @@
 /* Preloaded into a node: its syncs take longer, or its file system takes no writes. CHAOS_DISK names a file with both, in
- * six bytes: so many milliseconds for each sync, and 1 for read-only ("0200 1"). CHAOS_DISK_FOLDER is the affected
- * folder. gcc -O2 -shared -fPIC -o disk-faults.so disk-faults.c -ldl
+ * six bytes: so many milliseconds for each sync, and 1 for read-only ("0200 1") or 2 for syncs that hang.
+ * CHAOS_DISK_FOLDER is the affected folder. gcc -O2 -shared -fPIC -o disk-faults.so disk-faults.c -ldl
  *
  * Read-only is as after `mount -o remount,ro`: every new write fails with EROFS and changes nothing. The kernel itself
  * allows that only while no file is open for writing. */
@@ -72,6 +72,8 @@ static void delay_sync(void)
 	struct timespec pause;
 	int at;
 
+	while (control[5] == '2')
+		usleep(10000);
 	for (at = 0; at < 4; at++)
 		ms = 10 * ms + (control[at] - '0');
 	pause.tv_sec = ms / 1000;

@@ -27,15 +27,16 @@ class Rollout(NamespaceTest):
 
         eventually("the controller has acted on the change", is_seen)
 
-    def start_script(self, *options):
+    def start_script(self, *options, variables=None):
         command = [ROOT / "scripts/rolling-restart", "--kubernetes", "holdfast", "--namespace", self.namespace, *options]
-        script = subprocess.Popen(command, env=environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        env = environment() | (variables or {})
+        script = subprocess.Popen(command, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         self.addCleanup(script.communicate)
         self.addCleanup(script.kill)
         return script
 
-    def assert_script_fails(self, text):
-        script = self.start_script("--patience", "2")
+    def assert_script_fails(self, text, variables=None):
+        script = self.start_script("--patience", "2", variables=variables)
         self.assertIn(text, script.stdout.read())
         self.assertEqual(script.wait(), 1)
 
@@ -84,4 +85,12 @@ class Rollout(NamespaceTest):
         self.change_image("new")
         self.kubectl("patch", "pdb", "holdfast", "--patch", json.dumps({"spec": {"maxUnavailable": 0}}))
         self.assert_script_fails("disruption budget")
+        self.assertEqual(self.tags(), ["old"] * 3)
+
+    def test_the_script_replaces_no_pod_whose_restart_is_not_safe(self):
+        self.change_image("new")
+        for answer in ["""echo '{"restart_blockers":["it is broken"]}'""", "echo it is broken; return 64"]:
+            # No kubelet runs the command, so an exported shell function answers for the pod.
+            kubectl = f'() {{ if [[ $3 == exec ]]; then {answer}; else command kubectl "$@"; fi; }}'
+            self.assert_script_fails("it is broken", {"BASH_FUNC_kubectl%%": kubectl})
         self.assertEqual(self.tags(), ["old"] * 3)

@@ -1,6 +1,7 @@
 //! Certificates and TLS on real processes. The certificates come from `holdfast certs`.
 
 mod commands;
+mod health;
 mod invoice_job;
 mod machines;
 mod ports;

@@ -1,11 +1,12 @@
-//! Transfers leadership away from a node whose disk is stuck, or much slower than a follower's.
+//! Transfers leadership away from a node whose disk is stuck, hangs, or is much slower than a follower's.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::leader::leader_transfer::{LeaderTransfer, REPORT_TIMEOUT};
 use crate::network::messages::DiskHealth;
 use crate::runtime::env::{NodeId, Runtime};
-use crate::storage::disk::DiskStats;
+use crate::storage::disk::{DiskStats, HANGS_AFTER};
 
 /// A longer fsync counts as slow.
 const SLOW_FSYNC_US: u64 = 100_000;
@@ -17,6 +18,9 @@ const SLOW_CHECKS: u32 = 4;
 const TENURE_MIN: Duration = Duration::from_secs(10);
 /// Checks between transfer attempts while the disk is stuck.
 const STUCK_CHECKS: u32 = 10;
+/// A leader whose disk hangs waits a little, so that followers on the same storage have reported their hang too.
+const HANG_TRANSFER_AFTER: Duration = HANGS_AFTER.saturating_add(Duration::from_secs(1));
+const HANG_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// The results of the leader's recent disk checks.
 #[derive(Debug, Default)]
@@ -71,9 +75,20 @@ impl DiskHealth {
 }
 
 impl<R: Runtime> LeaderTransfer<R> {
+    /// Transfers leadership while the disk hangs. It has its own task, because the housekeeping reads the disk and may hang too.
+    pub(crate) async fn watch_for_hangs(self: Arc<Self>, log_stats: Arc<DiskStats>) {
+        loop {
+            R::sleep(HANG_CHECK_EVERY).await;
+            let hangs = log_stats.hang().is_some_and(|span| span >= HANG_TRANSFER_AFTER);
+            if hangs && self.consensus.raft.is_leader() && !self.is_under_way() && self.step_down().await {
+                tracing::warn!("the leader's disk hangs: another node was asked to lead");
+            }
+        }
+    }
+
     /// Checks the leader's disk, and transfers leadership if needed.
     pub(crate) async fn if_unhealthy(&self, log_stats: &DiskStats, watch: &mut HealthTracker) {
-        if !self.consensus.raft.is_leader() {
+        if !self.consensus.raft.is_leader() || log_stats.hang().is_some() {
             *watch = HealthTracker::default();
             return;
         }

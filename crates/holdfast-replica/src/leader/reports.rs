@@ -129,7 +129,7 @@ impl<R: Runtime> Reports<R> {
     pub(crate) fn disk_health(&self) -> DiskHealth {
         let sync = self.storage.log_disk_stats.recent_sync_time();
         DiskHealth {
-            is_stuck: self.storage.log_disk_stats.stuck().is_some(),
+            is_stuck: self.storage.log_disk_stats.is_blocked(),
             sync_us: u64::try_from(sync.as_micros()).unwrap_or(u64::MAX),
         }
     }

@@ -24,6 +24,7 @@ use crate::raft::consensus::{Consensus, MemberList};
 use crate::raft::joint_consensus::{Change, ChangeError, commit_change};
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
+use crate::runtime::watch::Watched;
 
 /// The timeout of a call to a joining node, or to the next leader.
 const REACH_TIMEOUT: Duration = Duration::from_millis(1_000);
@@ -74,6 +75,8 @@ pub(crate) struct Members<R: Runtime> {
     pub(crate) reports: Arc<Reports<R>>,
     pub(crate) transfer: Arc<LeaderTransfer<R>>,
     pub(crate) change_lock: ChangeLock,
+    /// The warning, while the leader refuses to store this node's new address.
+    pub(crate) refused_address: Watched<Option<String>>,
 }
 
 impl<R: Runtime> Members<R> {
@@ -125,6 +128,7 @@ impl<R: Runtime> Members<R> {
                 self.check_joiner(&membership, *node, addr, *storage)?;
                 let mut reply = done;
                 if membership.addr(*node) != Some(addr.as_str()) {
+                    self.check_address_free(&membership, *node, addr).await?;
                     self.check_reachable(*node, addr, *storage).await?;
                     tracing::info!(node, addr, "adding a node, or updating its address");
                     let nodes = [(*node, BasicNode { addr: addr.clone() })].into();
@@ -181,7 +185,7 @@ impl<R: Runtime> Members<R> {
         )))
     }
 
-    /// An id belongs to one data directory forever, and an address to one node.
+    /// An id belongs to one data directory forever.
     fn check_joiner(&self, membership: &MemberList, node: NodeId, addr: &str, storage: StorageId) -> Checked {
         let refuse = |what: String| Err(ChangeRefusal::Unsafe(what));
         let (known, present) = (self.consensus.storage_of(node), membership.addr(node));
@@ -204,11 +208,24 @@ impl<R: Runtime> Members<R> {
                 present.unwrap_or_default()
             ));
         }
-        if let Some(other) = membership.peers().find(|peer| peer.node != node && peer.addr == addr) {
-            let other = other.node;
-            return refuse(format!("the address {addr} is that of node {other}. Give each node its own"));
-        }
         Ok(())
+    }
+
+    /// A member may move to the stored address of another, or members that swap addresses would wait for each other forever.
+    ///
+    /// The handshake proves who is there. The leader makes none with itself, so it waits until the other has moved or is silent.
+    async fn check_address_free(&self, membership: &MemberList, node: NodeId, addr: &str) -> Checked {
+        let Some(other) = membership.peers().find(|peer| peer.node != node && peer.addr == addr) else {
+            return Ok(());
+        };
+        let is_member = membership.addr(node).is_some();
+        if is_member && (node != self.node.id || self.reports.of(&other).await.is_none()) {
+            return Ok(());
+        }
+        Err(ChangeRefusal::Unsafe(format!(
+            "the address {addr} is that of node {}. Give each node its own",
+            other.node
+        )))
     }
 
     /// Checks that the leader reaches the node, and that storage id and version match.
@@ -218,7 +235,7 @@ impl<R: Runtime> Members<R> {
         }
         let peer = PeerAddress { node, addr: addr.into() };
         let (lane, kind) = (PeerLane::Forward, CallKind::Status);
-        let answer = self.transport.call(&peer, lane, kind, Bytes::new(), REACH_TIMEOUT).await;
+        let answer = self.transport.call_exactly(&peer, lane, kind, Bytes::new(), REACH_TIMEOUT).await;
         let report = answer.map(|bytes| NodeReport::decode(&bytes));
         let why = match report {
             Ok(Some(report)) if report.storage != storage => {

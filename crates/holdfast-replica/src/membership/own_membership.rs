@@ -29,6 +29,7 @@ impl<R: Runtime> Members<R> {
     pub(crate) async fn update_own_membership(self: Arc<Self>, addr: Option<String>, promotion: Promotion) {
         if let Some(addr) = &addr {
             self.announce_address(addr).await;
+            self.refused_address.set(None);
         }
         match promotion {
             Promotion::WhenCaughtUp => self.become_voter().await,
@@ -84,6 +85,11 @@ impl<R: Runtime> Members<R> {
                     let request = OperatorRequest::Join { node, addr: addr.into(), storage };
                     let reply = self.send_via_any_peer(&request).await;
                     wait = if matches!(reply, OperateReply::Done { .. }) { POLL_EVERY } else { LOG_EVERY };
+                    if let OperateReply::Refused(ChangeRefusal::Unsafe(why)) = &reply {
+                        self.refused_address.set(Some(format!(
+                            "the cluster has stored the address {known} for this node, and refuses {addr}: {why}"
+                        )));
+                    }
                     if logged.as_ref() != Some(&reply) {
                         tracing::info!(known, now = addr, ?reply, "this node has moved");
                         logged = Some(reply);

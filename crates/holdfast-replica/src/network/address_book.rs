@@ -28,6 +28,17 @@ impl AddressBook {
 }
 
 impl Transport for AddressBook {
+    fn call_exactly(
+        &self,
+        to: &PeerAddress,
+        lane: PeerLane,
+        kind: CallKind,
+        body: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        self.transport.call(to, lane, kind, body, timeout)
+    }
+
     fn call(
         &self,
         to: &PeerAddress,

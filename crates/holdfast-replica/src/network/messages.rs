@@ -112,7 +112,7 @@ pub struct Vitals {
     pub last_backup_ms_ago: Option<u64>,
     /// The interval of its scheduled backups.
     pub backup_every_ms: Option<u64>,
-    /// The subject and the text of each warning and failed check.
+    /// The name and the text of each failed check.
     pub warnings: Vec<(String, String)>,
 }
 

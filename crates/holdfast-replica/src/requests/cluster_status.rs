@@ -1,4 +1,4 @@
-//! The members and the health of the cluster, as this node sees them.
+//! The members of the cluster, as this node sees them.
 
 use futures_util::future::join_all;
 use holdfast_core::upstream::Phase;
@@ -10,7 +10,7 @@ use crate::membership::versions;
 use crate::network::PlainCaller;
 use crate::network::messages::{NodeReport, Stalled, Vitals};
 use crate::raft::leadership::Leader;
-use crate::requests::readiness::LAG_WARNING;
+use crate::requests::cluster_health::{ClusterHealth, Observations};
 use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 
@@ -40,7 +40,7 @@ pub struct ClusterStatus {
 }
 
 /// One member of the cluster, as this node knows it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Member {
     /// Its id.
     pub id: NodeId,
@@ -48,6 +48,8 @@ pub struct Member {
     pub role: Option<Role>,
     /// Whether it has a vote.
     pub voter: bool,
+    /// Whether it has said that it is shutting down.
+    pub is_draining: bool,
     /// Its leader priority; `None` if it did not answer.
     pub leader_priority: Option<i32>,
     /// `HOST:PORT` for peers.
@@ -85,26 +87,6 @@ pub enum Role {
     Candidate,
 }
 
-/// The cluster's health, with reasons.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClusterHealth {
-    /// The overall health.
-    pub status: HealthStatus,
-    /// Human-readable problems. Empty if healthy.
-    pub reasons: Vec<String>,
-}
-
-/// The overall health.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HealthStatus {
-    /// All members are healthy.
-    Ok,
-    /// It serves, but something is wrong.
-    Degraded,
-    /// It does not serve, as far as this node knows.
-    Down,
-}
-
 impl<R: Runtime> Replica<R> {
     /// Replaces what this node reports about its machine.
     pub fn publish_vitals(&self, vitals: Vitals) {
@@ -125,7 +107,10 @@ impl<R: Runtime> Replica<R> {
         let (is_changing, voters) = (membership.is_joint(), membership.voters());
         let peers: Vec<_> =
             membership.peers().map(|peer| (peer.clone(), voters.contains(&peer.node))).collect();
-        let reports = join_all(peers.iter().map(|(peer, _)| inner.reports.of(peer))).await;
+        let reports = peers.iter().map(|(peer, _)| async move {
+            if peer.node == inner.node.id { Some(inner.report()) } else { inner.reports.of(peer).await }
+        });
+        let reports = join_all(reports).await;
         let of_leader = peers.iter().zip(&reports).find(|((peer, _), _)| Some(peer.node) == leader_id);
         let of_leader = of_leader.and_then(|(_, report)| report.clone());
         let members: Vec<_> = peers
@@ -135,12 +120,21 @@ impl<R: Runtime> Replica<R> {
                 member(peer, voter, report.as_ref(), of_leader.as_ref(), leader_id)
             })
             .collect();
-        let mut others = inner.other_clusters.reasons();
         // What a dead member lacks is not the cause, and a new leader does not even know it.
         let answers = |node| members.iter().any(|member| member.id == node && member.role.is_some());
         let stalled = of_leader.iter().flat_map(|leader| &leader.stalled);
-        others.extend(stalled.filter(|stalled| answers(stalled.node)).map(Stalled::describe));
-        let health = health(inner.obstacle(), leader_id, is_changing, others, &members, &reports);
+        let no_leader = || {
+            let why = inner.node.removed.get().or_else(|| inner.missing_leader());
+            why.unwrap_or_else(|| "no leader with a majority is known".into())
+        };
+        let health = ClusterHealth::of(&Observations {
+            node_id: inner.node.id,
+            no_leader: leader_id.is_none().then(no_leader),
+            is_changing,
+            other_clusters: inner.other_clusters.reasons(),
+            stalled: stalled.filter(|stalled| answers(stalled.node)).map(Stalled::describe).collect(),
+            members: &members,
+        });
         let cluster = inner.effects.progress.get().cluster;
         let ranges: Vec<_> = members.iter().map(|member| (member.id, member.supported_versions)).collect();
         ClusterStatus {
@@ -178,6 +172,7 @@ fn member(
         id: peer.node,
         role,
         voter,
+        is_draining: report.is_some_and(|report| report.is_draining),
         leader_priority: report.map(NodeReport::leader_priority),
         peer_addr: peer.addr,
         plain_callers: report.map(|report| report.plain_callers.clone()).unwrap_or_default(),
@@ -190,48 +185,4 @@ fn member(
         lag: report.map(applied).zip(of_leader.map(applied)).map(|(own, leads)| leads.saturating_sub(own)),
         last_seen_ms: if leads { report.map(|_| 0) } else { heard.and_then(|(_, ms)| *ms) },
     }
-}
-
-/// Derives the health from the members' reports.
-fn health(
-    obstacle: Option<String>,
-    leader_id: Option<NodeId>,
-    is_changing: bool,
-    more: Vec<String>,
-    members: &[Member],
-    reports: &[Option<NodeReport>],
-) -> ClusterHealth {
-    let mut reasons = Vec::new();
-    if leader_id.is_none() {
-        reasons.push(obstacle.unwrap_or_else(|| "no leader with a majority is known".into()));
-    }
-    for (member, report) in members.iter().zip(reports) {
-        let (id, what) = (member.id, if member.voter { "node" } else { "learner" });
-        match report {
-            None => {
-                let since = member.last_seen_ms.map(|ms| format!(", last heard of {} s ago", ms / 1000));
-                reasons.push(format!("{what} {id} does not answer{}", since.unwrap_or_default()));
-            }
-            Some(report) if report.is_draining => reasons.push(format!("{what} {id} is shutting down")),
-            Some(_) => {}
-        }
-        if let Some(lag) = member.lag.filter(|lag| *lag > LAG_WARNING) {
-            reasons.push(format!("{what} {id} is {lag} log entries behind the leader"));
-        }
-    }
-    if is_changing {
-        reasons.push("a change of the members is under way".into());
-    }
-    reasons.extend(more);
-    let voters = || members.iter().filter(|member| member.voter);
-    let answering = voters().filter(|member| member.role.is_some()).count();
-    if answering < voters().count() && answering == voters().count() / 2 + 1 {
-        reasons.push("if one more voter fails, the cluster stops".into());
-    }
-    let status = match (leader_id, reasons.is_empty()) {
-        (None, _) => HealthStatus::Down,
-        (Some(_), false) => HealthStatus::Degraded,
-        (Some(_), true) => HealthStatus::Ok,
-    };
-    ClusterHealth { status, reasons }
 }

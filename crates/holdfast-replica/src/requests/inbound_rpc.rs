@@ -239,7 +239,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
                 }
                 CallKind::WallClock => messages::encode(&(service.inner.node.wall_clock)()),
                 CallKind::Claim => service.claim(body).await,
-                CallKind::Status => service.inner.reports.own().encode(),
+                CallKind::Status => service.inner.report().encode(),
                 CallKind::Operate => service.operate(body).await,
                 CallKind::Introduce => messages::encode(&service.inner.bootstrap.introduce(from)),
             }

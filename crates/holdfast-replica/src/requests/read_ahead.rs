@@ -44,7 +44,7 @@ pub(crate) struct ReadAhead<R: Runtime> {
 
 impl<R: Runtime> ReadAhead<R> {
     pub(crate) fn is_needed(&self) -> bool {
-        let cannot_write = self.storage.space.is_full() || self.storage.log_disk_stats.stuck().is_some();
+        let cannot_write = self.storage.space.is_full() || self.storage.log_disk_stats.is_blocked();
         cannot_write && self.consensus.leadership.leading().is_none()
     }
 

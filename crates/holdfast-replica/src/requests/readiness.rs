@@ -3,7 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crate::network::messages::NodeReport;
 use crate::raft::leadership::Leader;
+use crate::requests::checks::CheckKind;
 use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
 use crate::storage::space::{SPACE_BYTES_LOW, SPACE_BYTES_MIN};
@@ -12,41 +14,6 @@ use crate::storage::space::{SPACE_BYTES_LOW, SPACE_BYTES_MIN};
 pub(crate) const LAG_WARNING: u64 = 10_000;
 /// A larger offset from the leader's wall clock is reported.
 const CLOCK_SKEW_WARNING_MS: u64 = 5_000;
-
-/// A condition for readiness.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CheckKind {
-    /// It is not shutting down.
-    Running,
-    /// It is a member, as far as it knows.
-    Membership,
-    /// Its log can be written.
-    Log,
-    /// It has enough disk space.
-    Disk,
-    /// It knows a leader that has a majority.
-    Leader,
-    /// It has caught up since its start.
-    Recovery,
-}
-
-impl CheckKind {
-    /// All checks, in the order of reporting.
-    pub const ALL: [Self; 6] =
-        [Self::Running, Self::Membership, Self::Log, Self::Disk, Self::Leader, Self::Recovery];
-
-    /// The name in logs, metrics and responses.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Membership => "membership",
-            Self::Log => "log",
-            Self::Disk => "disk",
-            Self::Leader => "leader",
-            Self::Recovery => "recovery",
-        }
-    }
-}
 
 /// The result of a readiness check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,77 +29,73 @@ pub struct Check {
 /// A problem that does not affect readiness.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// The topic.
-    pub about: &'static str,
+    /// The check that has failed.
+    pub about: CheckKind,
     /// The problem and its consequences.
     pub detail: String,
 }
 
 impl Warning {
-    /// All topics of a replica's warnings.
-    pub const ABOUT: [&'static str; 8] =
-        ["syncs", "disk", "lag", "own_store", "wall_clock", "other_clusters", "settings", "followers"];
+    /// The warnings of those checks that have found something.
+    pub fn of(found: impl IntoIterator<Item = (CheckKind, Option<String>)>) -> Vec<Self> {
+        found.into_iter().filter_map(|(about, detail)| Some(Self { about, detail: detail? })).collect()
+    }
 }
 
 impl<R: Runtime> Components<R> {
-    /// Why this node cannot serve.
-    pub(crate) fn obstacle(&self) -> Option<String> {
-        CheckKind::ALL.into_iter().find_map(|kind| self.obstacle_to(kind))
+    /// This node's report with its readiness as of now. The other vitals may be a second old.
+    pub(crate) fn report(&self) -> NodeReport {
+        let mut report = self.reports.own();
+        if let Some(vitals) = &mut report.vitals {
+            let failed = |check: Check| Some((check.kind.name().to_owned(), check.failure?));
+            vitals.warnings.extend(self.checks().into_iter().filter_map(failed));
+        }
+        report
     }
 
     pub(crate) fn checks(&self) -> Vec<Check> {
-        let check = |kind| Check { kind, failure: self.obstacle_to(kind), detail: self.detail_of(kind) };
-        CheckKind::ALL.into_iter().map(check).collect()
-    }
-
-    fn obstacle_to(&self, kind: CheckKind) -> Option<String> {
-        match kind {
-            CheckKind::Running => self.node.is_draining.get().then(|| "the node is shutting down".into()),
-            CheckKind::Membership => self.node.removed.get(),
-            CheckKind::Log => {
-                let stuck = || {
-                    self.storage
-                        .log_disk_stats
-                        .stuck()
-                        .map(|stuck| format!("nothing can be written: {stuck}"))
-                };
-                self.failure().or_else(stuck)
-            }
-            CheckKind::Disk => {
-                self.storage.space.is_short().then(|| "the node is short of disk space".into())
-            }
-            CheckKind::Leader => match self.consensus.leadership.leader() {
-                Leader::Nobody(why) => match self.bootstrap.obstacle() {
-                    Some(what) => Some(format!("the cluster cannot begin: {what}")),
-                    None => Some(why.into()),
-                },
-                Leader::Me(_) | Leader::Other(_) => None,
+        let (applied, committed) = self.consensus.applied_of_committed();
+        let last = self.storage.log.last().map_or(0, |last| last.index);
+        let stuck = self.storage.log_disk_stats.stuck();
+        // Registration follows recovery, so this covers both.
+        let is_registered = self.node.is_registered.load(Ordering::Relaxed);
+        vec![
+            Check {
+                kind: CheckKind::Running,
+                failure: self.node.is_draining.get().then(|| "the node is shutting down".into()),
+                detail: String::new(),
             },
-            CheckKind::Recovery => {
-                // Registration follows recovery, so this covers both.
-                let is_registered = self.node.is_registered.load(Ordering::Relaxed);
-                (!is_registered).then(|| "the node is still catching up after its start".into())
-            }
-        }
+            Check {
+                kind: CheckKind::Membership,
+                failure: self.node.removed.get(),
+                detail: self.members.describe_own_role(),
+            },
+            Check {
+                kind: CheckKind::Log,
+                failure: self.failure().or(stuck.map(|stuck| format!("nothing can be written: {stuck}"))),
+                detail: format!("entries up to {last}, {} bytes on disk", self.storage.log.disk_bytes()),
+            },
+            Check {
+                kind: CheckKind::DiskFull,
+                failure: self.storage.space.is_short().then(|| "the node is short of disk space".into()),
+                detail: format!("{} bytes free, {SPACE_BYTES_MIN} needed", self.storage.space.free_bytes()),
+            },
+            Check { kind: CheckKind::Leader, failure: self.missing_leader(), detail: self.describe_leader() },
+            Check {
+                kind: CheckKind::Recovery,
+                failure: (!is_registered).then(|| "the node is still catching up after its start".into()),
+                detail: format!("{applied} of {committed} entries applied"),
+            },
+        ]
     }
 
-    fn detail_of(&self, kind: CheckKind) -> String {
-        match kind {
-            CheckKind::Running => String::new(),
-            CheckKind::Membership => self.members.describe_own_role(),
-            CheckKind::Log => {
-                let last = self.storage.log.last().map_or(0, |last| last.index);
-                format!("entries up to {last}, {} bytes on disk", self.storage.log.disk_bytes())
-            }
-            CheckKind::Disk => {
-                format!("{} bytes free, {SPACE_BYTES_MIN} needed", self.storage.space.free_bytes())
-            }
-            CheckKind::Leader => self.describe_leader(),
-            CheckKind::Recovery => {
-                let (applied, committed) = self.consensus.applied_of_committed();
-                format!("{applied} of {committed} entries applied")
-            }
-        }
+    pub(super) fn missing_leader(&self) -> Option<String> {
+        let Leader::Nobody(why) = self.consensus.leadership.leader() else { return None };
+        Some(
+            self.bootstrap
+                .obstacle()
+                .map_or_else(|| why.into(), |what| format!("the cluster cannot begin: {what}")),
+        )
     }
 
     fn describe_leader(&self) -> String {
@@ -149,23 +112,31 @@ impl<R: Runtime> Components<R> {
     pub(crate) fn warnings(&self) -> Vec<Warning> {
         let others = self.other_clusters.reasons();
         let stalled = self.reports.describe_stalled();
-        let found = [
-            self.slow_syncs(),
-            self.low_space(),
-            self.lag(),
-            self.own_store(),
-            self.wall_clock_off(),
-            (!others.is_empty()).then(|| others.join("; ")),
-            self.contradicted_settings(),
-            (!stalled.is_empty()).then(|| stalled.join("; ")),
-        ];
-        let found = Warning::ABOUT.into_iter().zip(found);
-        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
+        Warning::of([
+            (CheckKind::DiskHangs, self.hanging_disk()),
+            (CheckKind::Syncs, self.slow_syncs()),
+            (CheckKind::Disk, self.low_space()),
+            (CheckKind::Lag, self.lag()),
+            (CheckKind::OwnStore, self.own_store()),
+            (CheckKind::WallClock, self.wall_clock_off()),
+            (CheckKind::OtherClusters, (!others.is_empty()).then(|| others.join("; "))),
+            (CheckKind::Address, self.members.refused_address.get()),
+            (CheckKind::Settings, self.contradicted_settings()),
+            (CheckKind::Followers, (!stalled.is_empty()).then(|| stalled.join("; "))),
+        ])
+    }
+
+    fn hanging_disk(&self) -> Option<String> {
+        let seconds = self.storage.log_disk_stats.hang()?.as_secs();
+        Some(format!(
+            "the disk hangs: a write or fsync of the log has not returned for {seconds} s, so this node stores nothing. \
+             Repair the disk, and stop no other node meanwhile"
+        ))
     }
 
     fn slow_syncs(&self) -> Option<String> {
         let heartbeat = Duration::from_millis(self.node.timing.heartbeat_ms);
-        let lately = self.storage.log_disk_stats.recent_sync_time();
+        let lately = self.storage.log_disk_stats.median_sync_time();
         (lately > heartbeat).then(|| {
             format!(
                 "recent syncs of the log took {} ms, longer than a heartbeat ({} ms): calls are slow, and leaders may \

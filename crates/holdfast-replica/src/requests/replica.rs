@@ -1,6 +1,7 @@
 //! The commands, reads and lifecycle of a replica.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use holdfast_core::command::Command;
 use holdfast_core::planted::{Bug, planted};
@@ -152,8 +153,17 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// A liveness probe of the Raft core and the state lock. Returns false if the core has stopped.
+    ///
+    /// A core that waits for a blocked disk counts as alive, because a restart would not repair the disk.
     pub async fn is_responsive(&self) -> bool {
-        let is_answered = self.0.consensus.raft.with_raft_state(|_| ()).await.is_ok();
+        const POLL_EVERY: Duration = Duration::from_millis(500);
+        let disk_blocks = async {
+            while !self.0.storage.log_disk_stats.is_blocked() {
+                R::sleep(POLL_EVERY).await;
+            }
+        };
+        let answer = R::select2(self.0.consensus.raft.with_raft_state(|_| ()), disk_blocks).await;
+        let is_answered = !matches!(answer, Select2::First(Err(_)));
         self.0.consensus.machine.read(|_| ());
         is_answered
     }

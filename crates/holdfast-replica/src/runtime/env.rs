@@ -184,6 +184,18 @@ pub trait Transport: Send + Sync + 'static {
         body: Bytes,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>>;
+
+    /// Like [`Self::call`], but never falls back to another address of the node. An answer proves the address.
+    fn call_exactly(
+        &self,
+        to: &PeerAddress,
+        lane: PeerLane,
+        kind: CallKind,
+        body: Bytes,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<Bytes, CallError>> {
+        self.call(to, lane, kind, body, timeout)
+    }
 }
 
 /// Handles calls from peers.

@@ -133,6 +133,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
         members.clone().update_own_membership(options.announced, options.promotion),
     );
     tasks.start("removal check", members.clone().detect_removal());
+    tasks.start("disk hangs", replica.0.transfer.clone().watch_for_hangs(disk.stats(DiskLane::Log)));
     let followed = replica.clone();
     tasks.start("identity", async move { followed.update_identity(&identity).await });
     // Last, because the listed nodes may be asking this one at the same time.

@@ -245,6 +245,7 @@ async fn assemble<R: Runtime>(
         reports: reports.clone(),
         transfer: transfer.clone(),
         change_lock: ChangeLock::default(),
+        refused_address: Watched::new(None),
     });
     let boots = Arc::new(BootTracker {
         node: node.clone(),

@@ -19,6 +19,7 @@ use crate::runtime::env::{Disk, DiskLane, DiskOp};
 
 pub use self::folder::{FolderDisk, OpenFolderError};
 pub use self::memory::MemoryDisk;
+pub(crate) use self::stats::HANGS_AFTER;
 pub use self::stats::{DiskStats, Stuck};
 
 /// Runs one job and waits until it is over.

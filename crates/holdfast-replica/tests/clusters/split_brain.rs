@@ -37,7 +37,7 @@ async fn refusal(node: &NodeReplica, lock: &str) -> Option<String> {
 fn warning(node: &NodeReplica) -> String {
     let mut warnings = node.status().warnings.into_iter();
     warnings
-        .find(|warning| warning.about == "other_clusters")
+        .find(|warning| warning.about.name() == "other_clusters")
         .map(|warning| warning.detail)
         .unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use holdfast_tls::starts_handshake;
 use tokio::io::{AsyncWriteExt, ReadBuf};
@@ -43,7 +43,9 @@ pub(super) async fn accept(
     match timeout(HANDSHAKE_TIMEOUT, handshake_threads::run(handshake)).await {
         Ok(Ok(stream)) => {
             transport.metrics.completed.fetch_add(1, Relaxed);
-            connection.tls.get_or_init(|| checks.take_accepted().map(Box::new));
+            if let Some(certificate) = connection.tls.get_or_init(|| checks.take_accepted().map(Box::new)) {
+                transport.expiring_clients.note_handshake(certificate, SystemTime::now());
+            }
             return Some(Box::new(stream));
         }
         Ok(Err((error, mut stream))) => {

@@ -10,6 +10,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::connection::Connection;
+use crate::tls::ExpiringClients;
 
 /// A new connection is not evicted for this long, so that it can send its first request.
 const GRACE: Duration = Duration::from_secs(1);
@@ -86,11 +87,13 @@ impl ConnectionRegistry {
     }
 
     /// Closes the connections whose certificate is revoked, has expired or has lost its CA, also during a request.
-    pub(super) fn close_invalid(&self) {
+    /// Notes those whose certificate ends soon.
+    pub(super) fn check_certificates(&self, expiring: &ExpiringClients) {
         let now = SystemTime::now();
         self.0.lock().unwrap_or_else(PoisonError::into_inner).open.retain(
             |_, Tracked { connection, task, .. }| {
                 let Some(Some(certificate)) = connection.tls.get() else { return true };
+                expiring.note_connection(certificate, now);
                 let Err(reason) = certificate.check(now) else { return true };
                 task.abort();
                 tracing::warn!(

@@ -45,7 +45,7 @@ impl NodeMetrics {
         let checks = status
             .checks
             .iter()
-            .map(|check| ([("check", check.kind.as_str())], u64::from(check.failure.is_none())));
+            .map(|check| ([("check", check.kind.subject())], u64::from(check.failure.is_none())));
         let help = "1 if the readiness check passes, by check.";
         out.gauges("holdfast_ready_check", help, checks)?;
         let warnings = self.warnings.iter().map(|(about, is_on)| ([("about", *about)], u64::from(*is_on)));
@@ -254,7 +254,7 @@ mod tests {
             follower_silence: BTreeMap::from([(2, Duration::from_millis(250))]),
             peers: BTreeMap::from([(2, Arc::default())]),
             checks: vec![Check {
-                kind: CheckKind::Disk,
+                kind: CheckKind::DiskFull,
                 failure: Some("it is full".into()),
                 detail: String::new(),
             }],

@@ -99,7 +99,9 @@ fn status(app: &App, head: &Parts, sample: Sample) -> StatusEvent {
     StatusEvent {
         event: "status".into(),
         cluster: sample.cluster,
-        warnings: warnings.map(|((_, name), detail)| ReadyWarning { name: name.into(), detail }).collect(),
+        warnings: warnings
+            .map(|(check, detail)| ReadyWarning { name: check.subject().into(), detail })
+            .collect(),
         access_revision: sample.access_revision,
         certificates_expire_in_ms: sample.certificates.into_values().min().map(left),
         page_urls: app.page_origins(head).iter().map(ToString::to_string).collect(),

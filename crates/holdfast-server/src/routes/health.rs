@@ -1,5 +1,6 @@
 //! The health of a node: liveness, readiness, metrics and the digest of its state.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::time::Instant;
 
@@ -9,16 +10,15 @@ use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
 use holdfast_api::latest::{Digest, Health, ReadyCheck, ReadyWarning};
-use holdfast_service::node::{Check, CheckKind, NodeStatus, Warning};
-use holdfast_service::redis::upstream::UPSTREAM_WARNINGS;
-use holdfast_service::{REDIS_WARNINGS, ServiceMetrics};
+use holdfast_service::ServiceMetrics;
+use holdfast_service::node::{Check, CheckKind, NodeStatus, Severity, Warning};
 use tokio::task::spawn_blocking;
 
 use super::params::{Format, Verbosity};
-use crate::health::{self, Problems};
+use crate::health::Problems;
 use crate::http::{ApiError, ApiResult, App, AppState, Call, Query, typed};
 use crate::issuer_keys;
-use crate::{metrics, tls};
+use crate::metrics;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -69,7 +69,7 @@ pub(super) async fn metrics(State(app): AppState, call: Call) -> ApiResult<Respo
 
 fn scrape(app: &App, service: ServiceMetrics) -> String {
     let status = app.service.status();
-    let active: Vec<_> = warnings(app, &status).into_iter().map(|warning| warning.about).collect();
+    let active: Vec<_> = warnings(app, &status).into_iter().map(|warning| warning.about.subject()).collect();
     metrics::encode(metrics::Scrape {
         status,
         service,
@@ -91,13 +91,8 @@ pub(super) async fn digest(State(app): AppState, call: Call) -> ApiResult<Json<D
 
 /// The subjects of all possible warnings.
 fn warnings_about() -> impl Iterator<Item = &'static str> {
-    Warning::ABOUT
-        .into_iter()
-        .chain(health::ABOUT)
-        .chain(tls::ABOUT)
-        .chain(UPSTREAM_WARNINGS)
-        .chain([issuer_keys::ABOUT])
-        .chain(REDIS_WARNINGS)
+    let warnings = CheckKind::ALL.iter().filter(|kind| kind.severity() != Severity::Unready);
+    warnings.map(|kind| kind.subject()).collect::<BTreeSet<_>>().into_iter()
 }
 
 /// The warnings of the replica and of the process. It reads files, so call it on a blocking thread.
@@ -111,7 +106,7 @@ fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
         .chain(of_process)
         .chain(app.transport.warnings())
         .chain(app.upstream.warnings())
-        .chain(app.service.redis_warnings())
+        .chain(app.service.warnings())
         .chain(of_issuers)
         .collect()
 }
@@ -119,16 +114,9 @@ fn warnings(app: &App, status: &NodeStatus) -> Vec<Warning> {
 /// The node's failed checks and warnings. It also passes them on to the other members.
 pub(crate) fn problems(app: &App) -> Problems {
     let findings = Findings::at(app, app.service.status());
-    let failed = findings
-        .checks
-        .into_iter()
-        .filter_map(|check| check.failure.map(|failure| (("not ready", check.kind.as_str()), failure)));
-    let warned = findings.warnings.into_iter().map(|warning| (("warning", warning.about), warning.detail));
-    let problems: Problems = failed.chain(warned).collect();
-    app.service.publish_vitals(
-        problems.iter().map(|((_, about), detail)| ((*about).into(), detail.clone())).collect(),
-    );
-    problems
+    app.service.publish_vitals(&findings.warnings);
+    let failed = findings.checks.into_iter().filter_map(|check| Some((check.kind, check.failure?)));
+    failed.chain(findings.warnings.into_iter().map(|warning| (warning.about, warning.detail))).collect()
 }
 
 /// Browsers and curl accept everything, and get text.
@@ -162,7 +150,7 @@ impl Findings {
     fn lines(&self) -> String {
         let mut lines = String::new();
         for check in &self.checks {
-            let (name, detail) = (check.kind.as_str(), &check.detail);
+            let (name, detail) = (check.kind.subject(), &check.detail);
             let between = |sign| if detail.is_empty() { "" } else { sign };
             let written = match &check.failure {
                 None => writeln!(lines, "[+] {name} ok{}{detail}", between(": ")),
@@ -171,7 +159,7 @@ impl Findings {
             written.expect("writing to a string does not fail");
         }
         for Warning { about, detail } in &self.warnings {
-            writeln!(lines, "[!] {about}: {detail}").expect("writing to a string does not fail");
+            writeln!(lines, "[!] {}: {detail}", about.subject()).expect("writing to a string does not fail");
         }
         let is_ready = self.checks.iter().all(|check| check.failure.is_none());
         lines.push_str(if is_ready { "ready\n" } else { "not ready\n" });
@@ -180,7 +168,7 @@ impl Findings {
 
     fn into_parts(self) -> (Vec<ReadyCheck>, Vec<ReadyWarning>) {
         let check = |check: Check| ReadyCheck {
-            name: check.kind.as_str().into(),
+            name: check.kind.subject().into(),
             ok: check.failure.is_none(),
             detail: match check.failure {
                 Some(failure) if check.detail.is_empty() => failure,
@@ -188,7 +176,8 @@ impl Findings {
                 None => check.detail,
             },
         };
-        let warning = |warning: Warning| ReadyWarning { name: warning.about.into(), detail: warning.detail };
+        let warning =
+            |warning: Warning| ReadyWarning { name: warning.about.subject().into(), detail: warning.detail };
         (self.checks.into_iter().map(check).collect(), self.warnings.into_iter().map(warning).collect())
     }
 }
@@ -210,7 +199,7 @@ mod tests {
     }
 
     fn warnings() -> Vec<Warning> {
-        vec![Warning { about: "syncs", detail: "they are slow".into() }]
+        vec![Warning { about: CheckKind::Syncs, detail: "they are slow".into() }]
     }
 
     #[test]
@@ -232,14 +221,6 @@ mod tests {
         let (checks, _) = Findings::of(checks(), warnings(), true).into_parts();
         assert_eq!((checks[0].ok, checks[0].detail.as_str()), (false, "the node is shutting down"));
         assert_eq!(checks[2].detail, "no leader is elected; none heard of for 3 s");
-    }
-
-    #[test]
-    fn whatever_may_be_warned_of_has_a_name_of_its_own() {
-        let mut names: Vec<_> = warnings_about().collect();
-        names.sort_unstable();
-        names.dedup();
-        assert_eq!(names.len(), warnings_about().count());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use holdfast_api::latest::RedisPortStatus;
 use holdfast_core::CallerName;
 use holdfast_core::keys::KeyUsage;
 use holdfast_redis::{Command, ErrorKind};
-use holdfast_replica::requests::Warning;
+use holdfast_replica::requests::{CheckKind, Warning};
 use holdfast_replica::runtime::histogram::LatencyHistogram;
 use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
@@ -23,8 +23,6 @@ use super::out::MetricWriter;
 const ERRORS: [&str; 10] =
     ["ERR", "EXECABORT", "LOADING", "NOAUTH", "NOPERM", "NOSCRIPT", "OOM", "WRONGPASS", "WRONGTYPE", "other"];
 
-/// The subjects of the Redis port's warnings. Each makes the cluster's health `degraded`.
-pub const REDIS_WARNINGS: [&str; 3] = ["redis_full", "redis_memory", "redis_clients"];
 const MEMORY_WARNING_PERCENT: u64 = 80;
 /// How long a warning lasts after the last refusal.
 const WARNING_DURATION: Duration = Duration::from_secs(60);
@@ -110,8 +108,9 @@ impl RedisMetrics {
                 "the Redis port has refused clients at its limit of connections. Raise the limit of descriptors, or shrink the clients' pools".into()
             }),
         ];
-        let found = REDIS_WARNINGS.into_iter().zip(found);
-        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
+        Warning::of(
+            [CheckKind::RedisFull, CheckKind::RedisMemory, CheckKind::RedisClients].into_iter().zip(found),
+        )
     }
 
     pub(crate) fn report(&self, id: u64) -> RedisPortStatus {

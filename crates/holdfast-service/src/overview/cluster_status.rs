@@ -4,13 +4,11 @@ use holdfast_api::latest::{
     Cluster, ClusterHealth, Member, NodeReport, PlainCaller, ReadyWarning, Upgrade, VersionRange,
 };
 use holdfast_core::upstream::Phase;
-use holdfast_replica::requests::{ClusterStatus, HealthStatus, Role};
+use holdfast_replica::requests::{CheckKind, ClusterStatus, HealthStatus, Role};
 
 use super::cluster_log::ClusterLog;
-use crate::metrics::REDIS_WARNINGS;
 
 pub(crate) fn cluster_status(status: ClusterStatus, log: &ClusterLog) -> Cluster {
-    let health = health(&status);
     let silent = status.members.iter().filter(|member| member.role.is_none());
     let last_known_urls = silent.filter_map(|member| log.last_known_url(member.id)).collect();
     let plain_callers = status.members.iter().flat_map(plain_callers).collect();
@@ -45,7 +43,13 @@ pub(crate) fn cluster_status(status: ClusterStatus, log: &ClusterLog) -> Cluster
         plain_callers,
         redis_store: has_forwarded.then(|| status.upstream.into()),
         last_known_urls,
-        health,
+        health: ClusterHealth {
+            status: health_word(status.health.status).into(),
+            reasons: status.health.reasons,
+        },
+        hints: status.health.hints,
+        restart_blockers: status.health.restart_blockers,
+        unready_ids: status.health.unready,
     }
 }
 
@@ -59,7 +63,7 @@ pub(super) fn node_report(member: &holdfast_replica::requests::Member) -> Option
         certificates_expire_in_ms: vitals.certificates_expire_in_ms,
         last_backup_ms_ago: vitals.last_backup_ms_ago,
         backup_every_ms: vitals.backup_every_ms,
-        warnings: vitals.warnings.into_iter().map(|(name, detail)| ReadyWarning { name, detail }).collect(),
+        warnings: vitals.warnings.into_iter().map(ready_warning).collect(),
     })
 }
 
@@ -80,29 +84,16 @@ fn version_range(speaks: holdfast_core::VersionRange) -> VersionRange {
     VersionRange { oldest: speaks.oldest.0, newest: speaks.newest.0 }
 }
 
-/// Adds the warnings of the Redis ports, and says when this node cannot speak for the cluster.
-fn health(status: &ClusterStatus) -> ClusterHealth {
-    let mut reasons = status.health.reasons.clone();
-    let voters = status.members.iter().filter(|member| member.voter);
-    let reached = voters.clone().filter(|member| member.role.is_some()).count();
-    let (id, all) = (status.node_id, voters.count());
-    if status.leader_id.is_none() && all - reached > all / 2 {
-        reasons.push(format!(
-            "node {id} reaches {reached} of {all} voters: if it is cut off, the others may still serve"
-        ));
-    }
-    let warnings =
-        status.members.iter().flat_map(|member| &member.vitals).flat_map(|vitals| &vitals.warnings);
-    for subject in REDIS_WARNINGS {
-        reasons
-            .extend(warnings.clone().find(|(about, _)| about == subject).map(|(_, detail)| detail.clone()));
-    }
-    let word = match status.health.status {
-        HealthStatus::Ok if reasons.is_empty() => "ok",
-        HealthStatus::Ok | HealthStatus::Degraded => "degraded",
+fn ready_warning((name, detail): (String, String)) -> ReadyWarning {
+    ReadyWarning { name: CheckKind::named(&name).map_or(name, |kind| kind.subject().into()), detail }
+}
+
+fn health_word(status: HealthStatus) -> &'static str {
+    match status {
+        HealthStatus::Ok => "ok",
+        HealthStatus::Degraded => "degraded",
         HealthStatus::Down => "down",
-    };
-    ClusterHealth { status: word.into(), reasons }
+    }
 }
 
 fn role(role: Role) -> &'static str {

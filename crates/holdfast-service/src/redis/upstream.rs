@@ -9,5 +9,5 @@ mod server;
 mod switch;
 
 pub use self::forward::{Mirror, Router};
-pub use self::node::{UPSTREAM_WARNINGS, Upstream, UpstreamMetrics};
+pub use self::node::{Upstream, UpstreamMetrics};
 pub use self::server::UpstreamConfig;

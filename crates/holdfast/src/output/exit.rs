@@ -42,7 +42,8 @@ Exit status:
 pub(crate) const STATUS_STATUSES_HELP: &str = "\
 Exit status:
   0   a leader with a majority is known; with --check: and all is well
-  1   with --check: the cluster serves, but something is wrong, as a node that does not answer
+  1   with --check: the cluster serves, but something is wrong, as a node that does not answer;
+      with --ready: a member does not serve
   64  the command line is not valid
   69  no leader with a majority is known, or no node answers
   77  access is denied: a certificate, the API key or a right";

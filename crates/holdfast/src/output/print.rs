@@ -366,6 +366,7 @@ pub(crate) fn cluster(cluster: &Cluster) -> String {
                 .collect::<Vec<_>>()
                 .join("; "),
         ),
+        ("hints", cluster.hints.join("; ")),
     ]);
     let mut rows = vec![row([
         "ID",

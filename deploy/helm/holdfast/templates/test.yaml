@@ -1,4 +1,4 @@
-# `helm test` passes if the cluster has a leader, and all members answer and have caught up.
+# `helm test` passes if all members serve, also in a degraded cluster.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -8,4 +8,4 @@ metadata:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation
 spec:
-  {{- include "holdfast.statusPod" (list . "[cluster, status, --check]" "30s") | nindent 2 }}
+  {{- include "holdfast.statusPod" (list . "[cluster, status, --ready]" "30s") | nindent 2 }}

@@ -194,7 +194,7 @@ impl Operator {
         let mut warns = BTreeMap::new();
         for replica in (1..=self.world.nodes).filter_map(|node| self.world.replica(node)) {
             let has_warning =
-                replica.status().warnings.iter().any(|warning| warning.about == "other_clusters");
+                replica.status().warnings.iter().any(|warning| warning.about.name() == "other_clusters");
             *warns.entry(replica.cluster_id().map(|id| id.to_string())).or_insert(false) |= has_warning;
         }
         if warns.len() > 1 && warns.values().any(|warns| !warns) {

@@ -62,3 +62,44 @@ async fn a_whole_cluster_moves_with_its_list_of_addresses() {
     cluster.start_all();
     cluster.leader().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn nodes_that_get_each_others_addresses_store_them_and_admit_a_new_voter() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.kill_all();
+    let new = [2, 3, 1].map(|id| cluster.node(id).addresses());
+    let list = new.iter().zip(1..).map(|(at, id)| format!("{id}={}", at.peer)).collect::<Vec<_>>().join(",");
+    for (at, id) in new.iter().zip(1..) {
+        let moved = cluster.node(id).moved(*at, vec!["--initial-cluster".into(), list.clone()]);
+        cluster.dismiss(id);
+        cluster.adopt(moved);
+    }
+    cluster.start_all();
+    for (at, id) in new.iter().zip(1..) {
+        sees(&cluster, 1, "all new addresses", |view| {
+            view.member(id).is_some_and(|member| member["peer_addr"] == at.peer.to_string())
+        })
+        .await;
+    }
+    let newcomer = cluster.joiner(4, &[1, 2, 3], &[]);
+    newcomer.start();
+    sees(&cluster, 1, "four healthy voters", |view| {
+        view.voter_ids().len() == 4 && view.0["health"]["status"] == "ok"
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_address_at_which_another_member_answers_is_refused_and_degrades_the_health() {
+    let cluster = Cluster::start(3).await;
+    let node = cluster.node(2);
+    node.terminate().await;
+    let taken = cluster.node(3).addresses().peer.to_string();
+    let mistaken = node.moved(node.addresses(), vec!["--peer-advertise".into(), taken.clone()]);
+    mistaken.start();
+    let refusal = format!("refuses {taken}");
+    let view =
+        sees(&cluster, 1, "the refusal", |view| view.0["health"]["reasons"].to_string().contains(&refusal))
+            .await;
+    assert_eq!(view.member(2).unwrap()["peer_addr"], node.addresses().peer.to_string());
+}

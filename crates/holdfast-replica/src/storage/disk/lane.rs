@@ -84,6 +84,7 @@ impl Worker {
             taken.extend(jobs.try_iter().take(BATCH_LEN_MAX - 1));
             let mut taken = taken.into_iter().peekable();
             while let Some(job) = taken.next() {
+                self.stats.set_busy_since(Some(Instant::now()));
                 match appended_file(&job.ops).map(str::to_owned) {
                     Some(file) => {
                         let mut batch = vec![job];
@@ -95,6 +96,7 @@ impl Worker {
                     None => self.run_alone(job),
                 }
             }
+            self.stats.set_busy_since(None);
         }
     }
 
@@ -207,6 +209,8 @@ impl Worker {
             if stuck.is_none() || self.closed.recv_timeout(RETRY_EVERY) != Err(RecvTimeoutError::Timeout) {
                 return result;
             }
+            // A disk that refuses a write does not hang.
+            self.stats.set_busy_since(Some(Instant::now()));
         }
     }
 

@@ -3,12 +3,18 @@
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use crate::runtime::histogram::{Distribution, LatencyHistogram};
 
 /// Each fsync contributes `1 / WEIGHT` to the moving average.
 const WEIGHT: u64 = 8;
+/// A lane whose job takes this long hangs.
+pub(crate) const HANGS_AFTER: Duration = Duration::from_secs(3);
+/// The median is that of so many fsyncs.
+const MEDIAN_OF: usize = 5;
+/// An older fsync says nothing about the disk any more.
+const SAMPLE_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Running counters of one lane.
 #[derive(Debug, Default)]
@@ -17,6 +23,10 @@ pub struct DiskStats {
     bytes: AtomicU64,
     syncs: LatencyHistogram,
     recent_micros: AtomicU64,
+    /// When the last fsyncs ended and how long they took, the latest first.
+    last_syncs: Mutex<[Option<(Instant, Duration)>; MEDIAN_OF]>,
+    /// When the work in progress began.
+    busy_since: Mutex<Option<Instant>>,
     stuck: Mutex<Option<Stuck>>,
     lost: OnceLock<String>,
 }
@@ -68,6 +78,26 @@ impl DiskStats {
         Duration::from_micros(self.recent_micros.load(Ordering::Relaxed))
     }
 
+    /// The median time of the last fsyncs. Unlike the average, it ignores a single stall, and falls to zero at an idle node.
+    pub fn median_sync_time(&self) -> Duration {
+        let last = *self.last_syncs.lock().expect("no holder panics");
+        let recent = last.map(|sync| sync.filter(|(ended, _)| ended.elapsed() < SAMPLE_AGE_MAX));
+        let mut times = recent.map(|sync| sync.map_or(Duration::ZERO, |(_, took)| took));
+        times.sort_unstable();
+        times[MEDIAN_OF / 2]
+    }
+
+    /// How long the lane has waited for the operating system, if it hangs.
+    pub fn hang(&self) -> Option<Duration> {
+        let since = (*self.busy_since.lock().expect("no holder panics"))?;
+        Some(since.elapsed()).filter(|span| *span >= HANGS_AFTER)
+    }
+
+    /// Whether the lane is stuck or hangs.
+    pub fn is_blocked(&self) -> bool {
+        self.stuck().is_some() || self.hang().is_some()
+    }
+
     /// A temporary condition that blocks a lane.
     pub fn stuck(&self) -> Option<Stuck> {
         *self.stuck.lock().expect("no holder panics")
@@ -88,6 +118,10 @@ impl DiskStats {
         std::mem::replace(&mut *self.stuck.lock().expect("no holder panics"), stuck)
     }
 
+    pub(super) fn set_busy_since(&self, since: Option<Instant>) {
+        *self.busy_since.lock().expect("no holder panics") = since;
+    }
+
     pub(super) fn appended(&self, bytes: u64) {
         self.appends.fetch_add(1, Ordering::Relaxed);
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
@@ -100,6 +134,9 @@ impl DiskStats {
         let before = self.recent_micros.load(Ordering::Relaxed);
         let lately = before - before / WEIGHT + micros / WEIGHT;
         self.recent_micros.store(lately, Ordering::Relaxed);
+        let mut last = self.last_syncs.lock().expect("no holder panics");
+        last.rotate_right(1);
+        last[0] = Some((Instant::now(), took));
     }
 }
 
@@ -117,6 +154,19 @@ mod tests {
         let filled: Vec<_> = syncs.buckets.iter().filter(|(_, count)| *count > 0).copied().collect();
         assert_eq!(filled, [(0.000_1, 2), (0.000_25, 1), (f64::INFINITY, 1)]);
         assert_eq!(stats.syncs(), 4);
+    }
+
+    #[test]
+    fn the_median_ignores_one_stall_and_old_syncs() {
+        let stats = DiskStats::default();
+        for (ms, median_ms) in [(40_000, 0), (200, 0), (200, 200)] {
+            stats.synced(Duration::from_millis(ms));
+            assert_eq!(stats.median_sync_time().as_millis(), median_ms);
+        }
+        for (ended, _) in stats.last_syncs.lock().unwrap().iter_mut().flatten() {
+            *ended -= SAMPLE_AGE_MAX;
+        }
+        assert_eq!(stats.median_sync_time(), Duration::ZERO);
     }
 
     #[test]

@@ -5,7 +5,6 @@ import { address } from '../links.js';
 import { hasNoLeader, isLive, isUnreachable, mayRead, now, PAGES, state } from '../state.js';
 import { count, span } from '../text.js';
 import { button } from './controls.js';
-import { failingChecks } from './problems.js';
 import { storeTag } from './redis.js';
 
 /** The search goes along to the pages that it narrows. */
@@ -28,7 +27,7 @@ export function healthView() {
   if (!cluster) return [];
   if (isUnreachable()) return [tag('bad', '? unknown'), ' no node answers'];
   const [tone, sign] = { ok: ['good', '✓'], degraded: ['warn', '!'] }[cluster.health.status] ?? ['bad', '✕'];
-  const warnings = failingChecks().length;
+  const warnings = cluster.hints?.length ?? 0;
   const answering = cluster.members.filter((member) => member.version !== null);
   const certificatesMs = status?.certificates_expire_in_ms;
   const verdict =

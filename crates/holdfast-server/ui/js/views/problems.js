@@ -9,29 +9,6 @@ const next = (text) => h('p', h('b', 'What to do: '), text);
 const line = (subject, text) => h('li', h('b', subject), h('span', text));
 const silentMembers = () => state.cluster?.members.filter(({ version }) => version === null).map(({ id }) => id) ?? [];
 
-/** The checks that fail at any member, without those that the cluster's health already tells. */
-export function failingChecks() {
-  const { reports, status } = state;
-  const own = status && { id: status.cluster.node_id, warnings: status.warnings };
-  const all = own && !reports.some(({ id }) => id === own.id) ? [own, ...reports] : reports;
-  const isTold = (name, detail) =>
-    ['followers', 'redis_full', 'redis_memory'].includes(name) ||
-    (name === 'leader' && hasNoLeader()) ||
-    state.cluster?.health.reasons.includes(detail);
-  const checks = new Map();
-  for (const { id, warnings } of all) {
-    for (const { name, detail } of warnings.filter((it) => !isTold(it.name, it.detail))) {
-      if (!checks.has(name)) checks.set(name, { detail, nodes: [] });
-      checks.get(name).nodes.push(id);
-    }
-  }
-  return [...checks.values()];
-}
-
-function checkLine({ detail, nodes: [first, ...others] }) {
-  return line(`Node ${first}`, [foreign(detail), others.length > 0 && ` (also at node ${others.join(' and ')})`]);
-}
-
 /** What to do about members that do not answer, or about a missing leader. */
 function advice({ members }) {
   const silent = silentMembers();
@@ -86,7 +63,7 @@ export function problemsView() {
         t`${foreign(rights.caller)} may not read any lock. Ask an administrator for ${code('read')} in the access policy.`,
       ),
     ...(cluster?.health.reasons ?? []).map((reason) => line('Cluster', foreign(reason))),
-    ...failingChecks().map(checkLine),
+    ...(cluster?.hints ?? []).map((hint) => line('Hint', foreign(hint))),
   ].filter(Boolean);
   return (
     lines.length > 0 &&

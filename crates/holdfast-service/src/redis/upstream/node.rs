@@ -10,7 +10,7 @@ mod state;
 mod strays;
 mod traffic;
 
-pub use self::health::{UPSTREAM_WARNINGS, UpstreamMetrics};
+pub use self::health::UpstreamMetrics;
 pub(super) use self::members::{BEGIN_GENERATION, EXPLAIN, IS_READY, OBSERVE, Reports};
 pub(super) use self::state::Counted;
 pub use self::state::Upstream;

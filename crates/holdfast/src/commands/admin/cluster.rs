@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand};
 use futures_util::future::join_all;
+use holdfast_api::latest;
 use holdfast_client::api::Cluster;
 use holdfast_client::{Answer, CallError, Client, Unanswered};
 
@@ -52,6 +53,9 @@ pub(crate) struct StatusArgs {
     /// Print only problems, on standard error; exit with 1 for them, or with 69 if no leader is known
     #[arg(long, env = "HOLDFAST_CHECK", value_parser = FalseyValueParser::new())]
     check: bool,
+    /// Exit with 1 unless all members serve
+    #[arg(long, env = "HOLDFAST_READY", value_parser = FalseyValueParser::new())]
+    ready: bool,
     #[command(flatten)]
     output: OutputArgs,
     #[command(flatten)]
@@ -98,15 +102,25 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
     let mut seen = None;
     let asked = async {
         let answer = clients.status().await?;
-        seen = Some(answer.value.clone());
+        seen = Some((answer.value.clone(), answer.parse()?));
         Ok(answer)
     };
     match args.check && !args.output.json {
         true => drop(runtime::for_client()?.block_on(asked).map_err(|error| Failure::of_call(&error))?),
         false => api::answer(asked, &args.output, print::cluster)?,
     }
-    let cluster = seen.expect("an answer was printed");
-    health_result(&cluster, args.check)
+    let (cluster, details) = seen.expect("an answer was printed");
+    health_result(&cluster, args.check)?;
+    if args.ready { readiness_result(&details) } else { Ok(()) }
+}
+
+fn readiness_result(cluster: &latest::Cluster) -> Result<(), Failure> {
+    // An older node lists no unready members.
+    let all_answer = cluster.members.iter().all(|member| member.applied_index.is_some());
+    if all_answer && cluster.unready_ids.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::other(format!("not all members serve: {}", cluster.health.reasons.join("; "))))
 }
 
 /// Maps the cluster's health to the exit status.

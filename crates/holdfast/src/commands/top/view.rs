@@ -16,6 +16,7 @@ const MEMBERS_MAX: usize = 7;
 const GROUPS_MAX: usize = 6;
 const HOSTS_MAX: usize = 3;
 const REASONS_MAX: usize = 5;
+const HINTS_MAX: usize = 2;
 const HOUR_MS: u64 = 3_600_000;
 const KEYS: &str = "q quit  p pause  sort: h held longest, l least left, n name  up/down choose";
 
@@ -140,6 +141,10 @@ impl Page<'_> {
                 Style::new().fg(colour),
             );
         }
+        for hint in cluster.hints.iter().take(HINTS_MAX) {
+            self.text(&format!("hint: {hint}"), Style::new());
+        }
+        self.more(cluster.hints.len(), HINTS_MAX, "hints");
         let totals = model.totals();
         let causes: Vec<_> = totals
             .causes

@@ -4,15 +4,13 @@ use std::fmt;
 use std::time::Duration;
 
 use holdfast_core::upstream::Phase;
-use holdfast_replica::requests::Warning;
+use holdfast_replica::requests::{CheckKind, Warning};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
 use super::state::Upstream;
 use crate::metrics::MetricWriter;
 
-/// The subjects of [`Upstream::warnings`].
-pub const UPSTREAM_WARNINGS: [&str; 2] = ["redis_upstream", "redis_stray_writes"];
 /// How long the warning lasts after a stray write, or after a refusal of a key that was not taken over.
 const WARNING_DURATION: Duration = Duration::from_secs(600);
 const INHERITED: &str = "this cluster was restored from a backup or recovered, and forwards to the old Redis as that state did. If \
@@ -22,8 +20,10 @@ const INHERITED: &str = "this cluster was restored from a backup or recovered, a
 impl Upstream {
     /// What is wrong at this node.
     pub fn warnings(&self) -> Vec<Warning> {
-        let found = UPSTREAM_WARNINGS.into_iter().zip([self.upstream_warning(), self.stray_warning()]);
-        found.filter_map(|(about, detail)| Some(Warning { about, detail: detail? })).collect()
+        Warning::of([
+            (CheckKind::RedisUpstream, self.upstream_warning()),
+            (CheckKind::RedisStrayWrites, self.stray_warning()),
+        ])
     }
 
     /// Whether commands on keys fail here, so that clients should go to another node.

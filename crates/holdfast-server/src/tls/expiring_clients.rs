@@ -1,0 +1,101 @@
+//! Remembers the clients whose certificates end soon. At that end they can no longer renew their holds.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime};
+
+use holdfast_tls::{AcceptedCertificate, Role};
+
+/// How long a client is remembered after its last connection, so that a short job causes an alert too.
+const REMEMBERED_FOR: Duration = Duration::from_secs(600);
+/// How long it is remembered after a handshake with a renewed certificate.
+const RENEWAL_GRACE: Duration = Duration::from_secs(2);
+/// Further clients are left out until others are forgotten.
+const CLIENTS_MAX: usize = 1_000;
+/// How many clients the warning names.
+const NAMED_MAX: usize = 5;
+
+/// The clients, by the names in their certificates.
+#[derive(Debug, Default)]
+pub(crate) struct ExpiringClients(Mutex<BTreeMap<String, Sighting>>);
+
+#[derive(Clone, Copy, Debug)]
+struct Sighting {
+    expires: SystemTime,
+    forgotten_at: SystemTime,
+}
+
+impl ExpiringClients {
+    /// A renewed certificate ends the warning about its name, unless a connection with the old one stays open.
+    pub(crate) fn note_handshake(&self, certificate: &AcceptedCertificate, now: SystemTime) {
+        if let Some(known) = self.clients().get_mut(&certificate.identity().name) {
+            // Instances that share a name must not hide each other, so an open connection gets time to show again.
+            known.forgotten_at = known.forgotten_at.min(now + RENEWAL_GRACE);
+        }
+        self.note_connection(certificate, now);
+    }
+
+    /// Call it regularly for each open connection.
+    pub(crate) fn note_connection(&self, certificate: &AcceptedCertificate, now: SystemTime) {
+        let identity = certificate.identity();
+        // A node warns of its own certificate.
+        if identity.role != Role::Node && certificate.expiry().is_near(now) {
+            self.note(
+                &identity.name,
+                Sighting { expires: identity.expires, forgotten_at: now + REMEMBERED_FOR },
+            );
+        }
+    }
+
+    fn note(&self, name: &str, sighting: Sighting) {
+        let mut clients = self.clients();
+        if let Some(known) = clients.get_mut(name) {
+            *known = sighting;
+        } else if clients.len() < CLIENTS_MAX {
+            clients.insert(name.to_owned(), sighting);
+        }
+    }
+
+    /// Names the certificates that end first.
+    pub(super) fn warning(&self, now: SystemTime) -> Option<String> {
+        let mut clients = self.clients();
+        clients.retain(|_, sighting| now < sighting.forgotten_at);
+        let mut ends: Vec<_> = clients.iter().map(|(name, sighting)| (sighting.expires, name)).collect();
+        ends.sort_unstable();
+        let first = ends.iter().take(NAMED_MAX);
+        let mut named: Vec<_> = first
+            .map(|(end, name)| format!("{name:?} at {}", humantime::format_rfc3339_seconds(*end)))
+            .collect();
+        if ends.len() > NAMED_MAX {
+            named.push(format!("and {} more", ends.len() - NAMED_MAX));
+        }
+        (!named.is_empty()).then(|| {
+            format!(
+                "client certificates expire: {}. Renew them, or these clients lose their locks",
+                named.join(", ")
+            )
+        })
+    }
+
+    fn clients(&self) -> MutexGuard<'_, BTreeMap<String, Sighting>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crowd_is_bounded_named_by_urgency_and_forgotten() {
+        let clients = ExpiringClients::default();
+        let now = SystemTime::now();
+        for number in 0..2_000 {
+            let expires = now + Duration::from_secs(5_000 - number);
+            clients.note(&format!("job-{number}"), Sighting { expires, forgotten_at: now + REMEMBERED_FOR });
+        }
+        let warning = clients.warning(now).unwrap();
+        assert!(warning.contains("expire: \"job-999\" at") && warning.contains("and 995 more"), "{warning}");
+        assert_eq!(clients.warning(now + REMEMBERED_FOR), None);
+    }
+}
