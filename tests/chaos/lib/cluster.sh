@@ -74,6 +74,7 @@ heal() {
     is_running "$node" || start_node "$node"
   done
   healed "$start"
+  expect_quiet
 }
 
 stop() { kill -STOP "${NODE_PID[$1]}"; }
@@ -214,7 +215,7 @@ start_cluster() {
 tear_down() {
   local pid
   stop_bad_clients
-  for pid in "${CLIENTS_PID:-}" "${NODE_PID[@]}"; do
+  for pid in "${CLIENTS_PID:-}" "${PROMETHEUS_PID:-}" "${NODE_PID[@]}"; do
     [[ -z $pid ]] || kill -KILL "$pid" 2>/dev/null || true
     [[ -z $pid ]] || wait "$pid" 2>/dev/null || true
   done

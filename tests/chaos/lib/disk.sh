@@ -55,6 +55,9 @@ fcntl.ioctl(folder, 0x8004587D, struct.pack("I", 2))' "$(folder "$node")"
 # With DISKS=shimmed: every sync of a node takes MS milliseconds.
 slow_syncs() { set_disk_faults "$1" "$2" 0; }
 
+# With DISKS=shimmed: no sync of a node returns, until heal.
+hang_syncs() { set_disk_faults "$1" 0 2; }
+
 # With DISKS=shimmed: a node's file system takes no writes.
 make_read_only() { set_disk_faults "$1" 0 1; }
 
