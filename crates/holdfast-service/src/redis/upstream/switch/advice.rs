@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_core::ClusterVersion;
 use holdfast_core::keys::Blob;
 use holdfast_core::upstream::UpstreamState;
+use holdfast_redis::glob_matches;
 
 use crate::redis::upstream::server::name_some;
 
@@ -14,6 +15,8 @@ const WORDS_MIN: usize = 8;
 const ID_LEN_MIN: usize = 8;
 /// Wildcards are looked for in so many parts of a name.
 const PARTS_MAX: usize = 16;
+/// So many patterns are compared with all others.
+const COMPARED_MAX: usize = 32;
 const UUID: &str = "????????-????-????-????-????????????";
 
 /// What a take-over changes beside the keys.
@@ -43,16 +46,25 @@ pub(super) fn patterns_for<'a>(names: impl IntoIterator<Item = &'a Blob>) -> BTr
     for at in 0..PARTS_MAX {
         patterns = merge_words(patterns, at);
     }
-    patterns.iter().map(|parts| parts.concat()).collect()
+    let mut patterns: BTreeSet<_> = patterns.iter().map(|parts| parts.concat()).collect();
+    let with_star =
+        Vec::from_iter(patterns.iter().filter(|pattern| pattern.contains('*')).take(COMPARED_MAX).cloned());
+    let is_covered =
+        |name: &str| with_star.iter().any(|pattern| glob_matches(pattern.as_bytes(), name.as_bytes()));
+    patterns.retain(|pattern| pattern.contains(['*', '?', '[', '\\']) || !is_covered(pattern));
+    patterns
 }
 
-/// Splits a name into UUIDs, hexadecimal ids, numbers, words and marks.
+/// Splits a name into UUIDs, hexadecimal ids, numbers, words and marks. A word can have digits, as `9s6XKz` has.
 fn parts_of(mut rest: &[u8]) -> Vec<&[u8]> {
     let mut parts = Vec::new();
     while let Some(first) = rest.first() {
         let run = |fits: fn(&u8) -> bool| rest.iter().take_while(|byte| fits(byte)).count();
+        let word = &rest[..run(u8::is_ascii_alphanumeric)];
+        let is_mixed = word.iter().skip_while(|byte| byte.is_ascii_alphabetic()).any(u8::is_ascii_alphabetic);
         let len = match run(u8::is_ascii_hexdigit) {
             _ if begins_with_uuid(rest) => UUID.len(),
+            _ if is_mixed => word.len(),
             len if len >= ID_LEN_MIN => len,
             _ if first.is_ascii_digit() => run(u8::is_ascii_digit),
             _ => run(|byte| byte.is_ascii_alphabetic() || !byte.is_ascii()).max(1),
@@ -133,8 +145,6 @@ fn literal(bytes: &[u8]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_redis::glob_matches;
-
     use super::*;
 
     fn advice(names: impl IntoIterator<Item = impl AsRef<[u8]>>) -> String {
@@ -153,6 +163,8 @@ mod tests {
         assert_eq!(advice(["job-17", "job-18"]), "job-*[0-9]");
         assert_eq!(advice(["lock:a", "lock:b"]), "lock:a lock:b");
         assert_eq!(advice(('a'..='z').map(|tenant| format!("{tenant}:lock"))), "*:lock");
+        let ids = ["9s6X", "aB3x", "Zq7", "k2k2", "77a", "Qrst", "x1y", "0aa0", "m4Mm"];
+        assert_eq!(advice(ids.map(|id| format!("user:{id}:lock"))), "user:*:lock");
     }
 
     #[test]
