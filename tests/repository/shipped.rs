@@ -46,3 +46,16 @@ fn the_notices_name_every_crate_of_the_program() {
     names.retain(|name| !name.starts_with("holdfast") && !notices.contains(&format!("\n{name} (")));
     files::none(&names, "crates without a notice: run scripts/generate-notices");
 }
+
+#[test]
+fn the_rust_client_brings_nothing_that_only_a_node_needs() {
+    let of_nodes = |options: &[&str]| {
+        let mut names = names_of(options);
+        names.retain(|name| {
+            ["axum", "openraft", "rcgen", "sled", "tempfile", "utoipa"].contains(&name.as_str())
+        });
+        names
+    };
+    assert_eq!(of_nodes(&["--package=holdfast-client"]), ["utoipa"]);
+    files::none(&of_nodes(&["--package=holdfast-client", "--no-default-features"]), "crates of a node");
+}

@@ -1,7 +1,6 @@
 //! The access policy, and a caller's own rights.
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::body::InvalidArgument;
 use crate::declare::{Spec, request_body};
@@ -12,10 +11,11 @@ pub(crate) const REVISION: Spec = Spec::count(0, REVISION_MAX);
 const TEXT: Spec = Spec::text("TOML, at most 65536 bytes").len(0, holdfast_core::AccessText::LEN_MAX);
 
 /// Who the caller is, and what the node lets it do. A pattern that ends in `*` is a prefix; any other is one lock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct WhoAmI {
     /// The name of the caller; null if none was proven.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub caller: Option<String>,
     /// `certificate`, `key`, `token` or `none`.
     pub proof: String,
@@ -38,7 +38,8 @@ pub struct WhoAmI {
 }
 
 /// The access policy of the cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AccessText {
     /// One higher with each new text; 0 before the first.
     pub revision: u64,
@@ -71,7 +72,8 @@ impl Validate for ApplyAccessRequest {
 }
 
 /// A new access policy that is committed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AccessApplied {
     /// Its revision.
     pub revision: u64,

@@ -1,13 +1,7 @@
 //! Declares a request body. Its JSON form, field list, OpenAPI schema and accessors follow from one line for each field.
 
-use std::borrow::Cow;
-
-use utoipa::ToSchema;
-use utoipa::openapi::schema::{
-    AdditionalProperties, ArrayBuilder, KnownFormat, ObjectBuilder, OneOfBuilder, RefBuilder, SchemaFormat,
-    SchemaType, Type,
-};
-use utoipa::openapi::{Ref, RefOr, Schema};
+#[cfg(feature = "openapi")]
+pub(crate) mod schema;
 
 use crate::body::{Field, FieldKind, InvalidArgument, Presence};
 
@@ -51,6 +45,7 @@ macro_rules! request_body {
 
         impl $name {
             /// The description and the spec of each of its fields.
+            #[cfg(feature = "openapi")]
             const SPECS: &[(&str, crate::declare::Spec)] = &[
                 $($((concat!($($r_doc),+), $r_spec),)+)?
                 $($((concat!($($o_doc),+), $o_spec),)+)?
@@ -71,15 +66,17 @@ macro_rules! request_body {
             ];
         }
 
+        #[cfg(feature = "openapi")]
         impl utoipa::PartialSchema for $name {
             fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
                 let fields = <Self as crate::body::RequestBody>::FIELDS;
-                crate::declare::body_schema(concat!($($doc),+), fields, Self::SPECS)
+                crate::declare::schema::body_schema(concat!($($doc),+), fields, Self::SPECS)
             }
         }
 
+        #[cfg(feature = "openapi")]
         impl utoipa::ToSchema for $name {
-            fn schemas(components: &mut crate::declare::Components) {
+            fn schemas(components: &mut crate::declare::schema::Components) {
                 Self::SPECS.iter().filter_map(|(_, spec)| spec.component).for_each(|add| drop(add(components)));
             }
         }
@@ -117,23 +114,27 @@ impl<Raw, Valid: Parse<Raw>> Parse<Option<Raw>> for Option<Valid> {
     }
 }
 
-/// The named schemas of an OpenAPI document.
-pub(crate) type Components = Vec<(String, RefOr<Schema>)>;
-
 /// What a field holds, with the limits that its schema states.
 #[derive(Clone, Copy)]
+#[cfg_attr(not(feature = "openapi"), allow(dead_code, reason = "only a schema states the limits"))]
 pub(crate) struct Spec {
     pub(crate) kind: FieldKind,
     /// The lengths that a text or a list may have.
     len: Option<(usize, usize)>,
     pattern: Option<&'static str>,
-    /// Adds the schema that the field or its items refer to, and returns its name.
-    pub(crate) component: Option<fn(&mut Components) -> Cow<'static, str>>,
+    #[cfg(feature = "openapi")]
+    pub(crate) component: Option<schema::AddComponent>,
 }
 
 impl Spec {
     pub(crate) const fn of(kind: FieldKind) -> Self {
-        Self { kind, len: None, pattern: None, component: None }
+        Self {
+            kind,
+            len: None,
+            pattern: None,
+            #[cfg(feature = "openapi")]
+            component: None,
+        }
     }
 
     pub(crate) const fn text(rule: &'static str) -> Self {
@@ -156,80 +157,14 @@ impl Spec {
         Self { pattern: Some(pattern), ..self }
     }
 
-    pub(crate) const fn schema<T: ToSchema>(self) -> Self {
-        let add = |components: &mut Components| {
-            components.push((T::name().into(), T::schema()));
-            T::schemas(components);
-            T::name()
-        };
-        Self { component: Some(add), ..self }
-    }
-
     pub(crate) const fn field(self, name: &'static str, presence: Presence) -> Field {
         Field { name, presence, kind: self.kind }
     }
 
-    /// Adds the limits to the first sentence of a field's description.
-    fn describe(self, doc: &str) -> String {
-        let limits = match self.kind {
-            FieldKind::Millis { min, max } | FieldKind::Count { min, max } => format!("{min} to {max}"),
-            FieldKind::Text(rule) if self.len.is_some() => rule.into(),
-            _ => return doc.trim().into(),
-        };
-        let (first, rest) = doc.trim().split_once('.').unwrap_or((doc.trim(), ""));
-        format!("{first}, {limits}.{rest}")
+    /// Without OpenAPI, no schema is kept.
+    #[cfg(not(feature = "openapi"))]
+    #[allow(clippy::extra_unused_type_parameters, reason = "the callers are the same with the feature")]
+    pub(crate) const fn schema<T>(self) -> Self {
+        self
     }
-
-    fn field_schema(self, doc: &str, presence: Presence) -> RefOr<Schema> {
-        let description = Some(self.describe(doc));
-        let (min, max) = self.len.unzip();
-        let of_type = |kind| match presence {
-            Presence::Required => SchemaType::new(kind),
-            Presence::Optional => [kind, Type::Null].into_iter().collect(),
-        };
-        let object = ObjectBuilder::new().description(description.clone());
-        let list = ArrayBuilder::new().description(description.clone()).min_items(min).max_items(max);
-        let name = self.component.map(|add| add(&mut Vec::new())).unwrap_or_default();
-        match self.kind {
-            FieldKind::Text(_) => object
-                .schema_type(of_type(Type::String))
-                .min_length(min)
-                .max_length(max)
-                .pattern(self.pattern)
-                .into(),
-            FieldKind::Millis { min, max } | FieldKind::Count { min, max } => {
-                let format = SchemaFormat::KnownFormat(KnownFormat::Int64);
-                let integer = object.schema_type(of_type(Type::Integer)).format(Some(format));
-                integer.minimum(Some(min)).maximum(Some(max)).into()
-            }
-            FieldKind::Flag => object.schema_type(of_type(Type::Boolean)).into(),
-            FieldKind::Object(_) => object.schema_type(of_type(Type::Object)).into(),
-            FieldKind::Json(_) => object.schema_type(SchemaType::AnyValue).into(),
-            FieldKind::Texts(_) => list
-                .schema_type(of_type(Type::Array))
-                .items(ObjectBuilder::new().schema_type(Type::String))
-                .into(),
-            FieldKind::Objects(..) => {
-                list.schema_type(of_type(Type::Array)).items(Ref::from_schema_name(name)).into()
-            }
-            // All such fields are optional.
-            FieldKind::Word(_) | FieldKind::Nested(..) => {
-                let reference =
-                    RefBuilder::new().ref_location_from_schema_name(name).description(description);
-                OneOfBuilder::new().item(ObjectBuilder::new().schema_type(Type::Null)).item(reference).into()
-            }
-        }
-    }
-}
-
-/// The schema of a body. `specs` has the description and the spec of each field.
-pub(crate) fn body_schema(doc: &str, fields: &[Field], specs: &[(&str, Spec)]) -> RefOr<Schema> {
-    let mut object = ObjectBuilder::new().description(Some(doc.trim()));
-    for (field, (doc, spec)) in fields.iter().zip(specs) {
-        object = object.property(field.name, spec.field_schema(doc, field.presence));
-        if field.presence == Presence::Required {
-            object = object.required(field.name);
-        }
-    }
-    object.additional_properties(Some(AdditionalProperties::FreeForm(false))).into()
 }

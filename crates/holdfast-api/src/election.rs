@@ -3,7 +3,6 @@
 use holdfast_core::{Metadata, Owner};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use crate::answer::{Grant, Waiter};
 use crate::body::InvalidArgument;
@@ -104,28 +103,29 @@ impl CampaignRequest {
 }
 
 /// The answer to a successful campaign, renewal or proclamation.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Leadership {
     /// The election.
     pub name: String,
     /// Public label of the leader.
     pub owner: String,
     /// The secret token of the attempt.
-    #[schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
+    #[cfg_attr(feature = "openapi", schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$"))]
     pub token: Token,
     /// The fencing token. Send it with every write of the leader.
-    #[schema(minimum = 1, maximum = 9_007_199_254_740_991_u64)]
+    #[cfg_attr(feature = "openapi", schema(minimum = 1, maximum = 9_007_199_254_740_991_u64))]
     pub fence: u64,
     /// The length of the lease.
     pub ttl_ms: u64,
     /// What is left of the lease, as the cluster's leader counts.
     pub expires_in_ms: u64,
     /// The leader's value, or null.
-    #[schema(value_type = Value)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Value))]
     pub value: Value,
     /// For how long it can be kept at most, where `max_hold_ms` was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub max_left_ms: Option<u64>,
 }
 
@@ -147,30 +147,32 @@ impl From<Grant> for Leadership {
 }
 
 /// Who leads, as everybody may see it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Leader {
     /// Public label.
     pub owner: String,
     /// The name of the caller, if a certificate or a key proved one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub caller: Option<String>,
     /// The fencing token. A later leader has a higher one.
     pub fence: u64,
     /// The leader's value, or null.
-    #[schema(value_type = Value)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Value))]
     pub value: Value,
     /// What is left of the lease.
     pub expires_in_ms: u64,
 }
 
 /// The public view of an election.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Election {
     /// Its name.
     pub name: String,
     /// Who leads; null if nobody does.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub leader: Option<Leader>,
     /// The first 100 candidates.
     pub candidates: Vec<Waiter>,
@@ -184,7 +186,8 @@ pub struct Election {
 }
 
 /// The answer to a hand-over.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HandedOver {
     /// The election.
     pub name: String,

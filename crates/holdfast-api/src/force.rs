@@ -2,7 +2,6 @@
 
 use holdfast_core::{Fence, Intervention, OwnedHold, Owner, Reason, RenewalState};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
@@ -104,7 +103,8 @@ impl ForceReleaseRequest {
 }
 
 /// A hold that an operator has ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ForceReleased {
     /// The lock.
     pub name: String,
@@ -122,7 +122,8 @@ impl ForceLeaveRequest {
 }
 
 /// Waits that an operator has ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ForceLeft {
     /// The lock.
     pub name: String,
@@ -133,7 +134,8 @@ pub struct ForceLeft {
 }
 
 /// What an owner holds and waits for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OwnerHolds {
     /// The first holds, by name.
     pub holds: Vec<OwnerHoldStatus>,
@@ -159,7 +161,8 @@ pub struct OwnerHolds {
 }
 
 /// One hold of an owner.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OwnerHold {
     /// The lock.
     pub name: String,
@@ -170,7 +173,8 @@ pub struct OwnerHold {
 }
 
 /// One hold of an owner, and whether it is still renewed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct OwnerHoldStatus {
     /// The lock.
@@ -205,7 +209,8 @@ impl From<&OwnedHold> for OwnerHoldStatus {
 }
 
 /// One queue in which an owner waits.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OwnerWait {
     /// The lock.
     pub name: String,
@@ -214,7 +219,8 @@ pub struct OwnerWait {
 }
 
 /// The holds and waits of an owner that an operator has ended.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OwnerReleased {
     /// How many holds this call has ended.
     pub released: u64,

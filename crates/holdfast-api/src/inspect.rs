@@ -2,7 +2,6 @@
 
 use holdfast_core::Fence;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::declare::request_body;
 use crate::fields::{FENCE, TOKEN};
@@ -29,7 +28,8 @@ request_body! {
 }
 
 /// The state of an attempt.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum AttemptState {
     /// It waits.
@@ -43,7 +43,8 @@ pub enum AttemptState {
 }
 
 /// What became of an attempt.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AttemptStatus {
     /// The lock.
     pub name: String,
@@ -51,31 +52,32 @@ pub struct AttemptStatus {
     pub state: AttemptState,
     /// Where it stands in the queue: 1 is the next in turn.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub place: Option<u64>,
     /// The fence of its hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub fence: Option<u64>,
     /// What is left of the lease.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub expires_in_ms: Option<u64>,
     /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 10000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<u32>,
     /// How it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub ending: Option<String>,
     /// How long ago it ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub ended_ms_ago: Option<u64>,
 }
 
 /// Whether a fence is the current one.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FenceCheck {
     /// The lock.
     pub name: String,

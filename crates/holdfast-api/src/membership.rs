@@ -2,7 +2,6 @@
 
 use holdfast_core::StorageId;
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::body::InvalidArgument;
 use crate::declare::{Spec, request_body};
@@ -94,19 +93,21 @@ impl JoinRequest {
 }
 
 /// The answer to a join. The node is a learner until it has caught up.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Joined {
     /// The node.
     pub id: u64,
     /// Always true.
     pub joined: bool,
     /// The cluster's id.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub cluster_id: Option<String>,
 }
 
 /// The answer to the removal of a member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MemberRemoved {
     /// The node.
     pub id: u64,
@@ -122,7 +123,8 @@ impl TransferRequest {
 }
 
 /// The answer to a leadership transfer.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Transferred {
     /// The node.
     pub leader_id: u64,

@@ -1,13 +1,13 @@
 //! What operators look at: recent activity, the details of a lock, and events of the cluster itself.
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::answer::{Cluster, Lock, LockState, Mode, ReadyWarning};
 use crate::watching::DoneRun;
 
 /// Recent grants, waits and losses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Activity {
     /// How far back the summary reaches: one hour at most.
     pub covers_ms: u64,
@@ -26,7 +26,8 @@ pub struct Activity {
 }
 
 /// The last hold of a lock that has expired.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LostHold {
     /// The lock.
     pub name: String,
@@ -43,7 +44,8 @@ pub struct LostHold {
 }
 
 /// A lock with the options of its holders and waiters.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockDetails {
     /// The lock.
     pub lock: Lock,
@@ -56,7 +58,8 @@ pub struct LockDetails {
 }
 
 /// What a holder or a waiter has asked for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AttemptOptions {
     /// The time of the grant, or the start of the wait, by the leader's wall clock (RFC 3339).
     pub since: Option<String>,
@@ -81,7 +84,8 @@ pub struct AttemptOptions {
 }
 
 /// A change of the cluster that the answering node has seen. It has no id.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterEvent {
     /// `leader`, `member`, `version`, `access` or `certificates`; more may come.
     pub event: String,
@@ -94,7 +98,8 @@ pub struct ClusterEvent {
 }
 
 /// The state of the cluster and of the answering node. It is sent once a second, and has no id.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct StatusEvent {
     /// `status`.
     pub event: String,

@@ -2,7 +2,6 @@
 
 use holdfast_core::{FENCES_ABOVE_MAX, Fence, Ownership, Prefix, Prefixes};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::access::{REVISION, REVISION_MAX};
 use crate::body::{FieldKind, InvalidArgument};
@@ -13,7 +12,8 @@ const PREFIXES: Spec = Spec::of(FieldKind::Texts("prefixes of lock names")).len(
 const FENCES_ABOVE: Spec = Spec::count(0, FENCES_ABOVE_MAX);
 
 /// The names that a cluster grants. The longest prefix of a name decides. Each prefix is written with a `*` at its end.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterPrefixes {
     /// One higher with each change. At 0 the cluster owns every name.
     pub revision: u64,

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 /// The keys and the clients of the Redis ports.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RedisOverview {
     /// What all keys together count towards `redis_max_memory`.
     pub bytes: u64,
@@ -23,7 +23,8 @@ pub struct RedisOverview {
 }
 
 /// Sums over the keys with one prefix.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyTotals {
     /// The prefix.
     pub prefix: String,
@@ -38,7 +39,8 @@ pub struct KeyTotals {
 }
 
 /// The Redis port of one member.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RedisPortStatus {
     /// The node's id.
     pub id: u64,
@@ -53,7 +55,8 @@ pub struct RedisPortStatus {
 }
 
 /// The Redis connections of one owner.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RedisClients {
     /// The name from `CLIENT SETNAME`, or `redis@` and the IP address.
     pub owner: String,
@@ -68,7 +71,8 @@ pub struct RedisClients {
 }
 
 /// A client of the Redis port that waits for a lock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RedisWaiter {
     /// Public label.
     pub owner: String,
@@ -79,7 +83,8 @@ pub struct RedisWaiter {
 }
 
 /// A Redis key that was never taken as a lock, such as a counter.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PlainKey {
     /// What is left of its TTL; null if it has none.
     pub expires_in_ms: Option<u64>,

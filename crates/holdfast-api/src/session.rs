@@ -2,7 +2,6 @@
 
 use holdfast_core::{Owner, SessionId, Ttl};
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::answer::Fenced;
 use crate::declare::request_body;
@@ -40,14 +39,15 @@ pub fn parse_session_id(text: &str) -> Option<SessionId> {
 }
 
 /// The answer to opening or renewing a session.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Session {
     /// Names the session. It is no secret.
     pub id: String,
     /// Public label.
     pub owner: String,
     /// The secret token of the session.
-    #[schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$")]
+    #[cfg_attr(feature = "openapi", schema(value_type = String, min_length = 16, max_length = 128, pattern = "^[A-Za-z0-9_-]+$"))]
     pub token: Token,
     /// The length of the lease.
     pub ttl_ms: u64,
@@ -56,7 +56,8 @@ pub struct Session {
 }
 
 /// A renewed session.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionRenewed {
     /// The session.
     #[serde(flatten)]
@@ -67,7 +68,8 @@ pub struct SessionRenewed {
 }
 
 /// A session that has ended.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionEnded {
     /// The session.
     pub id: String,
@@ -78,7 +80,8 @@ pub struct SessionEnded {
 }
 
 /// The public view of a session.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionInfo {
     /// Names the session.
     pub id: String,
@@ -86,7 +89,7 @@ pub struct SessionInfo {
     pub owner: String,
     /// The name of the caller, if a certificate or a key proved one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub caller: Option<String>,
     /// The length of the lease.
     pub ttl_ms: u64,
@@ -98,7 +101,7 @@ pub struct SessionInfo {
     pub waits: Vec<String>,
     /// How many locks `holds` and `waits` leave out because the caller may not read them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub hidden: Option<u64>,
     /// The number of the last event that this answer reflects.
     pub seq: u64,
@@ -108,7 +111,8 @@ pub struct SessionInfo {
 }
 
 /// A session in a list.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionSummary {
     /// Names the session.
     pub id: String,
@@ -116,7 +120,7 @@ pub struct SessionSummary {
     pub owner: String,
     /// The name of the caller, if a certificate or a key proved one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub caller: Option<String>,
     /// The length of the lease.
     pub ttl_ms: u64,
@@ -129,12 +133,13 @@ pub struct SessionSummary {
 }
 
 /// One page of sessions, in the order in which they were opened.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionList {
     /// The open sessions.
     pub sessions: Vec<SessionSummary>,
     /// Give this as `after` to get the next page; null on the last one.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub next: Option<String>,
     /// The number of the last event that this answer reflects.
     pub seq: u64,

@@ -1,13 +1,13 @@
 //! Counts and rankings over all locks, and the state of each node.
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::answer::ReadyWarning;
 use crate::overview::LostHold;
 
 /// Counts and rankings over all selected locks that the caller may read.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Overview {
     /// Sums over all of them.
     pub totals: LockTotals,
@@ -50,7 +50,8 @@ pub struct Overview {
 }
 
 /// Sums over some locks.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockTotals {
     /// Locks that are in use, or had a refusal, a wait or a loss in the last hour.
     pub locks: u64,
@@ -78,7 +79,8 @@ pub struct LockTotals {
 }
 
 /// The overdue and the lost holds of one host.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HostSummary {
     /// The `HOST` of the owners `HOST:PID`, or else the whole label.
     pub host: String,
@@ -95,7 +97,8 @@ pub struct HostSummary {
 }
 
 /// Sums over the locks with one prefix.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PrefixTotals {
     /// The prefix.
     pub prefix: String,
@@ -104,7 +107,8 @@ pub struct PrefixTotals {
 }
 
 /// One lock, and who is kept from it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockSummary {
     /// Its name.
     pub name: String,
@@ -156,7 +160,8 @@ pub struct LockSummary {
 }
 
 /// One hold of a lock.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HoldSummary {
     /// Public label.
     pub owner: String,
@@ -175,7 +180,8 @@ pub struct HoldSummary {
 }
 
 /// Counts over time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Timeline {
     /// The length of a step.
     pub step_ms: u64,
@@ -186,7 +192,8 @@ pub struct Timeline {
 }
 
 /// What has happened in one step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct TimelineStep {
     /// Holds that began.
     pub grants: u64,
@@ -201,7 +208,8 @@ pub struct TimelineStep {
 }
 
 /// A summary of durations.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Durations {
     /// How many there were.
     pub count: u64,
@@ -212,14 +220,16 @@ pub struct Durations {
 }
 
 /// What the members report about their machines.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeList {
     /// By id. A member that does not answer, has just started, or runs a program before 0.3 is left out.
     pub nodes: Vec<NodeReport>,
 }
 
 /// What one member reports about its machine.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeReport {
     /// The node's id.
     pub id: u64,

@@ -8,7 +8,6 @@ use holdfast_core::keys::DATABASES;
 use holdfast_core::upstream::Phase;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use crate::body::{FieldKind, FieldValue, InvalidArgument};
 use crate::declare::{Spec, request_body};
@@ -24,7 +23,8 @@ const DATABASE_LIST: Spec = Spec::of(FieldKind::Json("one or more numbers of dat
 const MISSING: Spec = Spec::of(FieldKind::Word(&["write", "drop"])).schema::<MissingKeys>();
 
 /// Who answers at the Redis port.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RedisStore {
     /// The old Redis: the nodes forward to it.
@@ -51,7 +51,8 @@ impl From<Phase> for RedisStore {
 }
 
 /// The state of the move from Redis.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct RedisStatus {
     /// Who answers.
@@ -63,7 +64,7 @@ pub struct RedisStatus {
     /// What stands in the way, each with what to do.
     pub problems: Vec<String>,
     /// What a running take-over or hand-back does now.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub progress: Option<String>,
     /// The members that have answered and have a Redis port.
     pub nodes: Vec<RedisNode>,
@@ -92,22 +93,24 @@ impl RedisStatus {
 }
 
 /// A member's part in the move.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RedisNode {
     /// The node.
     pub id: u64,
     /// `HOST:PORT` of its `redis_upstream`, or the Sentinels and their master.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub upstream: Option<String>,
     /// The version of the server there; null if the node does not reach it.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub upstream_version: Option<String>,
     /// The commands that it has forwarded since its start.
     pub forwarded: u64,
 }
 
 /// The result of a take-over or a hand-back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct RedisSwitched {
     /// Who answers now.
@@ -134,7 +137,8 @@ impl RedisSwitched {
 }
 
 /// Keys of one database that a switch treats alike.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[non_exhaustive]
 pub struct KeyGroup {
     /// `copy` to the cluster; `create`, `overwrite`, `delete` or `leave` at the old Redis; or `drop`, if only the cluster has them.
@@ -157,7 +161,8 @@ impl KeyGroup {
 }
 
 /// What a hand-back does with the cluster's copy of a key that has gone from the old Redis.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum MissingKeys {

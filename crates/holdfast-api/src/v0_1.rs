@@ -6,7 +6,6 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use crate::latest::{
     self, AttemptState, ClusterHealth, DoneRun, Fenced, Leadership, LockState, Member, Mode, ReadyCheck,
@@ -16,7 +15,8 @@ use crate::latest::{
 macro_rules! error_codes {
     ($($code:ident),*) => {
         /// The codes of [`latest::ErrorCode`] that version 0.1 had.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, ToSchema)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
         #[serde(rename_all = "snake_case")]
         pub enum ErrorCode {
             $($code),*
@@ -72,11 +72,12 @@ impl Problem {
 }
 
 /// The fields of [`latest::Grant`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Grant {
     pub name: String,
     pub owner: String,
-    #[schema(value_type = String)]
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub token: Token,
     pub fence: u64,
     pub ttl_ms: u64,
@@ -101,9 +102,10 @@ impl From<Grant> for Leadership {
 }
 
 /// The fields of [`latest::GrantMany`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GrantMany {
-    #[schema(value_type = String)]
+    #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub token: Token,
     pub ttl_ms: u64,
     pub expires_in_ms: u64,
@@ -111,7 +113,8 @@ pub struct GrantMany {
 }
 
 /// The fields of [`latest::AttemptStatus`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AttemptStatus {
     pub name: String,
     pub state: AttemptState,
@@ -128,7 +131,8 @@ pub struct AttemptStatus {
 }
 
 /// The fields of [`latest::Holder`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Holder {
     pub owner: String,
     pub fence: u64,
@@ -149,14 +153,16 @@ pub struct Holder {
 }
 
 /// The fields of [`latest::Waiter`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Waiter {
     pub owner: String,
     pub waiting_ms: u64,
 }
 
 /// The fields of [`latest::Lock`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Lock {
     pub name: String,
     pub state: LockState,
@@ -175,7 +181,8 @@ pub struct Lock {
 }
 
 /// The fields of [`latest::LockList`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockList {
     pub locks: Vec<Lock>,
     pub next: Option<String>,
@@ -185,7 +192,8 @@ pub struct LockList {
 }
 
 /// The fields of [`latest::HeldBy`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HeldBy {
     pub owner: String,
     pub fence: u64,
@@ -193,7 +201,8 @@ pub struct HeldBy {
 }
 
 /// The fields of [`latest::Cluster`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Cluster {
     pub cluster_id: Option<String>,
     pub node_id: u64,
@@ -209,7 +218,8 @@ pub struct Cluster {
 }
 
 /// The fields of [`latest::Leader`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Leader {
     pub owner: String,
     pub fence: u64,
@@ -218,7 +228,8 @@ pub struct Leader {
 }
 
 /// The fields of [`latest::Election`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Election {
     pub name: String,
     pub leader: Option<Leader>,
@@ -230,7 +241,8 @@ pub struct Election {
 }
 
 /// The fields of [`latest::Problem`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Problem {
     #[serde(rename = "type")]
     pub kind: String,
@@ -267,7 +279,8 @@ pub struct Problem {
 }
 
 /// The fields of [`latest::SessionInfo`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionInfo {
     pub id: String,
     pub owner: String,
@@ -281,7 +294,8 @@ pub struct SessionInfo {
 }
 
 /// The fields of [`latest::SessionSummary`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionSummary {
     pub id: String,
     pub owner: String,
@@ -292,7 +306,8 @@ pub struct SessionSummary {
 }
 
 /// The fields of [`latest::SessionList`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SessionList {
     pub sessions: Vec<SessionSummary>,
     pub next: Option<String>,
@@ -302,7 +317,8 @@ pub struct SessionList {
 }
 
 /// The fields of [`latest::LockEvent`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockEvent {
     #[serde(default)]
     pub event: String,
@@ -330,7 +346,8 @@ pub struct LockEvent {
 }
 
 /// The fields of [`latest::PastHold`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PastHold {
     pub fence: u64,
     pub owner: String,
@@ -349,7 +366,8 @@ pub struct PastHold {
 }
 
 /// The fields of [`latest::PastHolds`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PastHolds {
     pub name: String,
     pub endings: Vec<PastHold>,
@@ -357,7 +375,8 @@ pub struct PastHolds {
 }
 
 /// The fields of [`latest::Why`] that version 0.1 had.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Why {
     pub name: String,
     pub state: LockState,

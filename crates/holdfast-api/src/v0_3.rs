@@ -3,11 +3,11 @@
 #![expect(missing_docs, reason = "the types in `latest` document each field")]
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::latest::{HoldSummary, LostHold, OwnerHold, OwnerWait, Timeline};
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Overview {
     pub totals: LockTotals,
     pub sessions: u64,
@@ -27,7 +27,8 @@ pub struct Overview {
     pub stale: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockTotals {
     pub locks: u64,
     pub held: u64,
@@ -38,13 +39,15 @@ pub struct LockTotals {
     pub lost: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PrefixTotals {
     pub prefix: String,
     pub totals: LockTotals,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockSummary {
     pub name: String,
     pub holders: u64,
@@ -65,7 +68,8 @@ pub struct LockSummary {
     pub lost: u64,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OwnerHolds {
     pub holds: Vec<OwnerHold>,
     pub holds_total: u64,

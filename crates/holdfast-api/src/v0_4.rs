@@ -3,25 +3,26 @@
 #![expect(missing_docs, reason = "the types in `upstream` document each field")]
 
 use serde::{Deserialize, Serialize};
-use utoipa::ToSchema;
 
 use crate::body::InvalidArgument;
 use crate::declare::request_body;
 use crate::upstream::{FLAG, OBSERVE, PATTERNS, RedisNode, RedisStore, check_take_over};
 use crate::validate::Validate;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RedisStatus {
     pub store: RedisStore,
     pub patterns: Vec<String>,
     pub keys: Vec<String>,
     pub problems: Vec<String>,
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub progress: Option<String>,
     pub nodes: Vec<RedisNode>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RedisSwitched {
     pub store: RedisStore,
     pub was_done: bool,

@@ -2,13 +2,13 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use utoipa::ToSchema;
 
 use crate::answer::{Holder, LockState, Mode, Waiter};
 use crate::redis::{PlainKey, RedisWaiter};
 
 /// `data` of one server-sent event. Its `event` is the kind, its `id` the number.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LockEvent {
     /// What happened: the same as the `event` line says.
     #[serde(default)]
@@ -17,7 +17,7 @@ pub struct LockEvent {
     pub seq: u64,
     /// With `include=age`: how old the event was when the stream began; 0 for later events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub age_ms: Option<u64>,
     /// The lock.
     pub name: String,
@@ -25,52 +25,53 @@ pub struct LockEvent {
     pub owner: String,
     /// The name of the caller, if a certificate or a key proved one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub caller: Option<String>,
     /// The fence of the hold; null for a waiter.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub fence: Option<u64>,
     /// Why something ended; null if nothing did.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub cause: Option<String>,
     /// Whether others may hold the lock beside it.
     #[serde(default)]
     pub mode: Mode,
     /// How many permits, where the lock has a limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub permits: Option<u32>,
     /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 1000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<u32>,
     /// Of a new hold: its TTL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub ttl_ms: Option<u64>,
     /// Of a new hold that has waited for the lock: how long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub waited_ms: Option<u64>,
     /// Of a hold that has ended: how long it lasted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub held_ms: Option<u64>,
     /// The holder's metadata, in `acquired` and `changed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<Value>, nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Value>, nullable = false))]
     pub metadata: Option<Value>,
     /// The operator who did it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub by: Option<String>,
     /// Why the operator did it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub reason: Option<String>,
 }
 
 /// `data` of the event `reset`: some events are lost. Read the state again, then continue from `seq`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct EventReset {
     /// `reset`.
     #[serde(default)]
@@ -82,7 +83,8 @@ pub struct EventReset {
 }
 
 /// A hold of the past.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PastHold {
     /// The fencing token of the hold.
     pub fence: u64,
@@ -90,14 +92,14 @@ pub struct PastHold {
     pub owner: String,
     /// The name of the caller, if a certificate or a key proved one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub caller: Option<String>,
     /// Whether others could hold the lock beside it.
     #[serde(default)]
     pub mode: Mode,
     /// How many permits it had, where the lock had a limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub permits: Option<u32>,
     /// The numbers of its permits, ascending from 0. Left out without permits, or with more than 1000.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -108,36 +110,38 @@ pub struct PastHold {
     pub ended: String,
     /// The operator who ended it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub by: Option<String>,
     /// Why the operator ended it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub reason: Option<String>,
     /// When it ended, by the leader's wall clock (RFC 3339, UTC). For display only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub at: Option<String>,
 }
 
 /// One page of the past of a lock, the newest first.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PastHolds {
     /// The lock.
     pub name: String,
     /// Holds that have ended, as far back as the answering node remembers.
     pub endings: Vec<PastHold>,
     /// Give this as `before` to get the next page; null if nothing older is known.
-    #[schema(required)]
+    #[cfg_attr(feature = "openapi", schema(required))]
     pub next: Option<u64>,
     /// If no ending of the lock is known: how far back the node has looked, in RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub searched_since: Option<String>,
 }
 
 /// A run that was completed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DoneRun {
     /// Whose it was.
     pub owner: String,
@@ -150,7 +154,8 @@ pub struct DoneRun {
 }
 
 /// What would block an acquire now.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Why {
     /// The lock.
     pub name: String,
@@ -172,23 +177,23 @@ pub struct Why {
     pub redis_waiting: u64,
     /// The Redis key that blocks the lock although nobody holds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub plain_key: Option<PlainKey>,
     /// For how long nobody is granted the lock, after a holder was lost that had asked for a delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub delay_ms: Option<u64>,
     /// The run that was completed, while its period lasts: attempts with `once` are told `already_done`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub done: Option<DoneRun>,
     /// How many permits there are, while anybody holds some or waits for some.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub limit: Option<u32>,
     /// How many permits are held, where there is a limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub permits_out: Option<u64>,
     /// The number of the last event that this answer reflects.
     pub seq: u64,

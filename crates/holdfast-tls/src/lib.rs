@@ -3,7 +3,11 @@
 //! A certificate folder has `ca.crt`, `tls.crt`, `tls.key` and optionally `revoked.crl`. A client opens its folder as
 //! [`Certificates`], a node as [`NodeTls`]. Both give a [`Handshake`], whose rustls configurations follow changes
 //! of the files. A node keeps the [`AcceptedCertificate`] of each connection, and checks it again while that is open. An
-//! [`Authority`] writes such folders. This crate opens no sockets and starts no tasks.
+//! `Authority` writes such folders. This crate opens no sockets and starts no tasks.
+#![cfg_attr(
+    not(feature = "issue"),
+    allow(dead_code, reason = "the files of a folder are read and written in one module")
+)]
 
 mod accepted;
 mod certificates;
@@ -14,6 +18,7 @@ mod explain;
 mod files;
 mod handshake;
 mod identity;
+#[cfg(feature = "issue")]
 mod issue;
 mod material;
 mod node;
@@ -30,6 +35,7 @@ pub use explain::explain;
 pub use files::{CA_CRT, CA_KEY, FolderError, REVOKED_CRL, TLS_CRT, TLS_KEY};
 pub use handshake::Handshake;
 pub use identity::{Identity, NamePattern, Role, RoleNames};
+#[cfg(feature = "issue")]
 pub use issue::{Authority, InvalidSubject, Issued, Subject, Validity};
 pub use node::{NodeTls, TlsMode, starts_handshake};
 pub use rustls;
