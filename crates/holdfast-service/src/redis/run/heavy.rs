@@ -3,7 +3,6 @@
 //! A turn lasts for one run on a draft. The commit, and any other wait for the network, comes after it.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_core::keys::Draft;
 use holdfast_redis::Reply;

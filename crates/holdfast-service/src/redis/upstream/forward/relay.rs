@@ -180,7 +180,7 @@ impl Router<'_> {
                 Err(Fault::Reply(ReplyError::TooLarge(_))) if turn.is_none() => {
                     turn = Some(
                         self.redis
-                            .heavy_turn(deadline)
+                            .heavy_turn(&["upstream"], deadline)
                             .await
                             .map_err(|busy| Fault::Unusable(busy.to_string()))?,
                     );
