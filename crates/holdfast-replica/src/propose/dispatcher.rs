@@ -38,20 +38,27 @@ impl<R: Runtime> Clone for Dispatcher<R> {
     }
 }
 
+/// What an unanswered try has done.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    None,
+    Possible,
+}
+
 impl<R: Runtime> Dispatcher<R> {
     /// Returns unanswered commands to the driver, in order.
-    pub(super) fn retry(&self, mut batch: Vec<Pending<R>>, may_have_effect: bool) {
+    pub(super) fn retry(&self, mut batch: Vec<Pending<R>>, effect: Effect) {
         batch.retain(Pending::is_awaited);
         for pending in &mut batch {
-            pending.may_have_effect |= may_have_effect && !planted(Bug::UnknownTakenForNoEffect);
+            pending.may_have_effect |= effect == Effect::Possible && !planted(Bug::UnknownTakenForNoEffect);
         }
         // If the driver has stopped, dropping the commands notifies their callers.
         let _ = self.retries.send(batch);
     }
 
     /// Retries after a pause, in which the leader may change or become reachable.
-    pub(super) async fn retry_after_pause(&self, batch: Vec<Pending<R>>, may_have_effect: bool) {
+    pub(super) async fn retry_after_pause(&self, batch: Vec<Pending<R>>, effect: Effect) {
         R::sleep(Duration::from_millis(10)).await;
-        self.retry(batch, may_have_effect);
+        self.retry(batch, effect);
     }
 }

@@ -7,7 +7,7 @@ use openraft_rt::{Instant as _, Select2};
 
 use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
 use crate::propose::batch_policy::Slot;
-use crate::propose::dispatcher::Dispatcher;
+use crate::propose::dispatcher::{Dispatcher, Effect};
 use crate::propose::error::Unanswered;
 use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, Reply, set_sent_to, within_deadlines};
 use crate::raft::leadership::Leader;
@@ -44,11 +44,11 @@ impl<R: Runtime> Dispatcher<R> {
             Ok(bytes) => self.complete_forwarded(batch, messages::decode(&bytes)),
             Err(CallError::NotSent(_)) => {
                 self.metrics.count_forwarded(ForwardOutcome::NotSent, batch.len());
-                self.retry_after_pause(batch, false).await;
+                self.retry_after_pause(batch, Effect::None).await;
             }
             Err(CallError::NoAnswer(_)) => {
                 self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
-                self.retry_after_pause(batch, true).await;
+                self.retry_after_pause(batch, Effect::Possible).await;
             }
         }
     }
@@ -68,7 +68,7 @@ impl<R: Runtime> Dispatcher<R> {
     fn complete_forwarded(&self, batch: Vec<Pending<R>>, reply: Option<ProposeReply>) {
         let Some(ProposeReply(answers)) = reply.filter(|reply| reply.0.len() == batch.len()) else {
             self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
-            return self.retry(batch, true);
+            return self.retry(batch, Effect::Possible);
         };
         let all = batch.len();
         let now = R::Instant::now();
@@ -90,11 +90,11 @@ impl<R: Runtime> Dispatcher<R> {
         self.metrics.count_forwarded(ForwardOutcome::NoAnswer, unknown.len());
         self.metrics.count_forwarded(ForwardOutcome::Answered, all - untouched.len() - unknown.len());
         if !unknown.is_empty() {
-            self.retry(unknown, true);
+            self.retry(unknown, Effect::Possible);
         }
         if !untouched.is_empty() {
             let dispatcher = self.clone();
-            drop(R::spawn(async move { dispatcher.retry_after_pause(untouched, false).await }));
+            drop(R::spawn(async move { dispatcher.retry_after_pause(untouched, Effect::None).await }));
         }
     }
 }

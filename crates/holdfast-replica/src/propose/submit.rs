@@ -10,7 +10,7 @@ use openraft::raft::ClientWriteResult;
 use openraft_rt::Instant as _;
 
 use crate::propose::batch_policy::Slot;
-use crate::propose::dispatcher::Dispatcher;
+use crate::propose::dispatcher::{Dispatcher, Effect};
 use crate::propose::queue::{Pending, set_sent_to, within_deadlines};
 use crate::raft::codec;
 use crate::raft::leading::Leading;
@@ -70,7 +70,7 @@ impl<R: Runtime> Dispatcher<R> {
 
     /// Answers the callers, or sends their commands back for another try.
     async fn complete(&self, batch: Vec<Pending<R>>, result: WriteResult) {
-        let may_have_effect = match result {
+        let effect = match result {
             WriteResult::Applied(outcomes) => {
                 let now = R::Instant::now();
                 for (pending, outcome) in batch.into_iter().zip(outcomes) {
@@ -79,10 +79,10 @@ impl<R: Runtime> Dispatcher<R> {
                 }
                 return;
             }
-            WriteResult::NoEffect => false,
-            WriteResult::Unknown => true,
+            WriteResult::NoEffect => Effect::None,
+            WriteResult::Unknown => Effect::Possible,
         };
-        self.retry_after_pause(batch, may_have_effect).await;
+        self.retry_after_pause(batch, effect).await;
     }
 }
 

@@ -176,7 +176,7 @@ impl<R: Runtime> Service<R> {
         let Consensus { raft, leadership, .. } = &*self.inner.consensus;
         let point = match read_index::point_for_follower(raft, leadership, from, &vote).await {
             Some(point) => Ok(point),
-            None => self.inner.reads.point(true).await,
+            None => self.inner.reads.point(read_index::Asker::Follower).await,
         };
         messages::encode(&match point {
             Ok(point) => {

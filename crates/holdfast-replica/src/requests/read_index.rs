@@ -32,13 +32,20 @@ pub(crate) struct ReadPoint {
     pub(crate) now: ClusterTime,
 }
 
+/// Who needs a read index.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Asker {
+    Client,
+    /// Its read is never forwarded again.
+    Follower,
+}
+
 type Reply = oneshot::Sender<Result<ReadPoint, Unanswered>>;
 
 struct Reader<R: Runtime> {
     reply: Reply,
     since: R::Instant,
-    /// It came from a follower, and is never forwarded again.
-    is_forwarded: bool,
+    asker: Asker,
 }
 
 /// The handle for requesting a read index. Cheap to clone.
@@ -55,10 +62,10 @@ impl<R: Runtime> Clone for Reads<R> {
 
 impl<R: Runtime> Reads<R> {
     /// The point that a read which begins now has to see.
-    pub(crate) async fn point(&self, is_forwarded: bool) -> Result<ReadPoint, Unanswered> {
+    pub(crate) async fn point(&self, asker: Asker) -> Result<ReadPoint, Unanswered> {
         let (reply, receiver) = oneshot::channel();
         let since = R::Instant::now();
-        self.queue.try_send(Reader { reply, since, is_forwarded }).map_err(|error| match error {
+        self.queue.try_send(Reader { reply, since, asker }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => Unanswered::overloaded(Overload::Reads, &self.metrics),
             mpsc::error::TrySendError::Closed(_) => Unanswered::Closing,
         })?;
@@ -106,7 +113,7 @@ impl<R: Runtime> Rounds<R> {
         let (point, why) = match self.leadership.leader() {
             Leader::Me(_) => (self.local_round().await, "this node has lost its majority"),
             Leader::Other(leader) => {
-                fail_where(waiting, |reader| reader.is_forwarded, "this node does not lead");
+                fail_where(waiting, |reader| reader.asker == Asker::Follower, "this node does not lead");
                 if waiting.is_empty() {
                     return;
                 }
@@ -152,7 +159,11 @@ impl<R: Runtime> Rounds<R> {
 
     async fn retry_later(&self, waiting: &mut Vec<Reader<R>>, why: &str) {
         let now = R::Instant::now();
-        fail_where(waiting, |reader| reader.is_forwarded || reader.since + NO_LEADER_TIMEOUT <= now, why);
+        fail_where(
+            waiting,
+            |reader| reader.asker == Asker::Follower || reader.since + NO_LEADER_TIMEOUT <= now,
+            why,
+        );
         R::sleep(POLL_EVERY).await;
     }
 }
