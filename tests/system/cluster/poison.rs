@@ -109,7 +109,10 @@ async fn a_table_that_a_panic_has_left_half_changed_cannot_be_read() {
     let cluster = Setup::nodes(1).make();
     let replica = replica_of(&cluster, 1).await;
     hold(&replica, &LockName::new("kept").unwrap(), AttemptKey([3; 16])).await;
-    let (why, ()) = tokio::join!(replica.failed(), propose_poison(replica.clone()));
+    let why = tokio::select! {
+        why = replica.failed() => why,
+        () = propose_poison(replica.clone()) => replica.failed().await,
+    };
     assert!(why.contains("--skip-entries"), "{why}");
     assert!(std::panic::catch_unwind(AssertUnwindSafe(|| replica.state())).is_err());
 }
