@@ -111,7 +111,8 @@ async fn a_table_that_a_panic_has_left_half_changed_cannot_be_read() {
     hold(&replica, &LockName::new("kept").unwrap(), AttemptKey([3; 16])).await;
     let why = tokio::select! {
         why = replica.failed() => why,
-        () = propose_poison(replica.clone()) => replica.failed().await,
+        // The call that waits may read the table, and panic too.
+        _ = AssertUnwindSafe(propose_poison(replica.clone())).catch_unwind() => replica.failed().await,
     };
     assert!(why.contains("--skip-entries"), "{why}");
     assert!(std::panic::catch_unwind(AssertUnwindSafe(|| replica.state())).is_err());

@@ -78,7 +78,7 @@ async fn the_waits_of_a_dead_program_end_a_few_in_each_entry() {
     program.shutdown().await;
     queue_becomes(0).await;
     let entries = client.metric("holdfast_group_commands_count").await.unwrap();
-    assert!(client.metric(r#"holdfast_group_commands_bucket{le="64.0"}"#).await.unwrap() >= entries);
+    assert!(client.metric(r#"holdfast_group_commands_bucket{le="64"}"#).await.unwrap() >= entries);
 }
 
 #[tokio::test]
