@@ -258,11 +258,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_idle_timeout_of_a_day_holds_for_few_connections_and_for_many() {
         let day = Duration::from_hours(24);
-        for count in [1, 100] {
+        for count in [1, 1_000] {
             let registry = ConnectionRegistry::new(day);
             let mut tasks = JoinSet::new();
             let _idle: Vec<_> = (0..count).map(|_| open(&registry, &mut tasks)).collect();
-            assert_eq!(closed_within(&registry, day - Duration::from_secs(1)).await, 0);
+            assert_eq!(closed_within(&registry, HEAD_TIMEOUT).await, 0);
+            tokio::time::advance(day - 2 * HEAD_TIMEOUT - Duration::from_secs(1)).await;
+            assert_eq!(closed_within(&registry, HEAD_TIMEOUT).await, 0);
             assert_eq!(closed_within(&registry, HEAD_TIMEOUT).await, count);
         }
     }
