@@ -94,7 +94,7 @@ async fn the_lock_that_is_longest_without_progress_comes_first_however_many_lock
 }
 
 async fn assert_a_chart_shows_its_values_under_the_pointer(page: &Browser) {
-    page.shows("#charts", &["2,108 grants", "still waiting: ", "none has ended"]).await;
+    page.shows("#charts", &["2,108 grants", ", still waiting"]).await;
     let chart = page.value("document.querySelector('.u-over')").await;
     let moves = json!([{"type": "pointerMove", "origin": chart, "x": -80, "y": 0}]);
     page.command("/actions", json!({"actions": [{"type": "pointer", "id": "mouse", "actions": moves}]}))

@@ -52,7 +52,8 @@ function withCurrentWait(chart) {
     series: [{ label: 'still waiting', tone: 'warn', read: (step) => step.waitingMs ?? null }, ...chart.series],
     summary(steps) {
       const { waitingMs } = steps.at(-1);
-      return waitingMs ? `still waiting: ${span(waitingMs)}; ${chart.summary(steps)}` : chart.summary(steps);
+      const isLongest = steps.every((step) => step.waited.longest_ms < waitingMs);
+      return isLongest ? `longest ${span(waitingMs)}, still waiting` : chart.summary(steps);
     },
   };
 }
