@@ -1,5 +1,7 @@
 """The old Redis as people run it."""
 
+import signal
+
 import pytest
 import redis
 
@@ -21,10 +23,24 @@ def test_the_nodes_follow_the_sentinels_and_not_a_deposed_master(move, keep):
     assert move.ports[0].ask("SET", "lock:job", "first", "NX")
     eventually("the replicas", lambda: all(port.ask("GET", "lock:job") for port in old.ports))
 
+    # The nodes sleep through the failover, and find the deposed master before any Sentinel answers.
+    for port in move.ports:
+        move.freeze(port)
     old.kill(deposed)
     old.leader()
+    sentinels = [old.processes[port][1] for port in old.ports[1:]]
+    for sentinel in sentinels:
+        sentinel.send_signal(signal.SIGSTOP)
     move.old.address = deposed
     move.old.start(OLD_REDIS)
+    for port in move.ports:
+        move.signal(port, signal.SIGCONT)
+    for node in (1, 2, 3):
+        move.wait_for_problem(f"node {node} stays with")
+    with pytest.raises(redis.BusyLoadingError):
+        move.ports[0].ask("SET", "lock:job", "second", "NX")
+    for sentinel in sentinels:
+        sentinel.send_signal(signal.SIGCONT)
     move.wait_until_served()
     assert not any(port.ask("SET", "lock:job", "second", "NX") for port in move.ports)
     assert move.take_over()["keys"] == move.hand_back()["keys"] == 1

@@ -9,6 +9,8 @@ use crate::redis::upstream::server::{Fault, Identity, Link, Master, UpstreamConf
 #[derive(Default)]
 pub(super) struct Probed {
     master: Option<Master>,
+    /// The id of the last server that was accepted, and what the Sentinels said then.
+    accepted: Option<(String, Master)>,
     /// Idle links to the server that the last probe has reached. They still work when that takes no new connection.
     links: Vec<Link>,
     /// The id of the last server that has run the script of a take-over.
@@ -58,9 +60,9 @@ impl Upstream {
     }
 
     async fn examine(&self, config: &UpstreamConfig, warnings: &mut Vec<String>) -> Result<Link, Fault> {
-        self.follow_sentinels(config, warnings).await?;
+        let master = self.follow_sentinels(config, warnings).await?;
         // Each probe connects anew, because the address may lead to another server by now.
-        let mut link = match self.open_link(config, Protocol::Resp2).await {
+        let mut link = match config.connect(&master.address, Protocol::Resp2).await {
             Err(fault) if fault.is_turned_away() => {
                 let Some(mut link) = self.take_idle_link() else { return Err(fault) };
                 link.greet().await?;
@@ -73,6 +75,7 @@ impl Upstream {
             }
             result => result?,
         };
+        self.accept_server(config, master, link.identity.id.clone()).await?;
         if !config.names_sentinels() && link.has_sentinels().await? {
             warnings.push(format!(
                 "Sentinels monitor the old Redis at {}, and the nodes would not follow their failover, so a lock could have \
@@ -88,22 +91,42 @@ impl Upstream {
         &self,
         config: &UpstreamConfig,
         warnings: &mut Vec<String>,
-    ) -> Result<(), Fault> {
+    ) -> Result<Master, Fault> {
         let known = self.local().probed.master.clone();
-        match (config.find_master(known.clone()).await, known) {
-            (Ok(master), Some(known)) if master == known => {}
-            (Ok(master), _) => {
-                let probed = &mut self.local().probed;
-                probed.master = Some(master);
-                probed.links.clear();
+        let found = config.find_master(known.clone()).await;
+        match (found, known) {
+            (Ok(master), known) => {
+                let mut local = self.local();
+                if known.is_none_or(|known| known.address != master.address) {
+                    local.probed.links.clear();
+                }
+                local.probed.master = Some(master.clone());
+                Ok(master)
             }
-            (Err(fault), Some(known)) => warnings.push(format!(
-                "node {} stays with the old Redis at {} and would miss a failover, because {fault}",
-                self.service.node_id(),
-                known.address
-            )),
-            (Err(fault), None) => return Err(fault),
+            (Err(fault), Some(known)) => {
+                warnings.push(format!(
+                    "node {} stays with the old Redis at {} and would miss a failover, because {fault}",
+                    self.service.node_id(),
+                    known.address
+                ));
+                Ok(known)
+            }
+            (Err(fault), None) => Err(fault),
         }
+    }
+
+    /// A new server counts only if the Sentinels still name its address after the node has reached it.
+    async fn accept_server(&self, config: &UpstreamConfig, master: Master, id: String) -> Result<(), Fault> {
+        let former = self.local().probed.accepted.clone();
+        if let Some((_, former)) = former.filter(|(former_id, _)| *former_id != id) {
+            let now = config.find_master(Some(master.clone())).await?;
+            if now.address != master.address || !now.succeeds(&former) {
+                return Err(Fault::Unusable(
+                    "it has restarted, and most Sentinels have not confirmed it as their master yet".into(),
+                ));
+            }
+        }
+        self.local().probed.accepted = Some((id, master));
         Ok(())
     }
 

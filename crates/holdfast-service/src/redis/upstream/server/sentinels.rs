@@ -18,6 +18,15 @@ pub(crate) struct Master {
     /// It rises with each failover.
     epoch: u64,
     pub(crate) address: String,
+    /// Whether a failover away from it may be under way.
+    is_doubted: bool,
+}
+
+impl Master {
+    /// Whether a new server at its address takes the place of the `former` master. It may be a deposed one that has restarted.
+    pub(crate) fn succeeds(&self, former: &Self) -> bool {
+        self.epoch > former.epoch || !self.is_doubted
+    }
 }
 
 impl UpstreamConfig {
@@ -28,7 +37,7 @@ impl UpstreamConfig {
     /// The latest master that a majority of the Sentinels knows. Fewer never lead back behind the `known` one.
     pub(crate) async fn find_master(&self, known: Option<Master>) -> Result<Master, Fault> {
         let Some((sentinels, name)) = self.address.split_once('/') else {
-            return Ok(Master { epoch: 0, address: self.address.clone() });
+            return Ok(Master { epoch: 0, address: self.address.clone(), is_doubted: false });
         };
         let mut answers = FuturesUnordered::new();
         for sentinel in sentinels.split(',') {
@@ -47,7 +56,7 @@ impl UpstreamConfig {
             }
         }
         if (1..majority).contains(&masters.len()) {
-            masters.extend(known);
+            masters.extend(known.map(|known| Master { is_doubted: true, ..known }));
         }
         faults.sort_unstable();
         masters
@@ -63,14 +72,20 @@ impl UpstreamConfig {
             self.authenticate(&mut link).await?;
         }
         let fields = link.call(command(&["SENTINEL", "MASTER", name])).await?;
-        let epoch = fields.items().as_chunks().0.iter().find(|[field, _]| text_of(field) == "config-epoch");
-        let epoch = epoch.and_then(|[_, value]| text_of(value).parse().ok()).unwrap_or(0);
+        let field = |name: &str| {
+            fields
+                .items()
+                .chunks_exact(2)
+                .find(|pair| text_of(&pair[0]) == name)
+                .map(|pair| text_of(&pair[1]))
+        };
+        let epoch = field("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or(0);
         // During a failover, only this command names the new master.
         let place = link.call(command(&["SENTINEL", "GET-MASTER-ADDR-BY-NAME", name])).await?;
         let [host, port] = place.items() else { return Err(ReplyError::Malformed.into()) };
         let [host, port] = [host, port].map(text_of);
         let address = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        Ok(Master { epoch, address })
+        Ok(Master { epoch, address, is_doubted: field("flags").is_some_and(|flags| flags != "master") })
     }
 }
 
