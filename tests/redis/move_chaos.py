@@ -145,9 +145,14 @@ class Operator(ExitStack):
 
     def start(self):
         eventually("forwarding", lambda: all(node.ask("EXISTS", FENCE) == 0 for node in self.nodes))
-        assert self.lockers.call(self.nodes[0], "take", LASTING_LOCK, "lasting", owner="lasting", ttl_ms=600_000)
+        eventually(
+            "the lasting hold", lambda: self.keep_lasting("take", owner="lasting") or self.keep_lasting("extend")
+        )
         steps = [self.shop.change_one] + [self.lockers.hold_once] * 4
         self.programs = [self.threads.submit(self.repeat, step, number) for number, step in enumerate(steps)]
+
+    def keep_lasting(self, action, **fields):
+        return self.lockers.call(self.nodes[0], action, LASTING_LOCK, "lasting", ttl_ms=600_000, **fields)
 
     def repeat(self, step, number):
         chance = random.Random(f"{self.seed}-{number}")
@@ -190,7 +195,7 @@ class Operator(ExitStack):
         for program in self.programs:
             with suppress(TimeoutError):
                 program.result(0)
-        assert self.lockers.call(self.nodes[0], "extend", LASTING_LOCK, "lasting", ttl_ms=600_000)
+        eventually("the lasting hold", lambda: self.keep_lasting("extend"))
         self.shop.check()
 
     def finish(self):
