@@ -35,6 +35,9 @@ QUESTIONS = {
     "owned": lambda lock, **_: lock.owned(),
     "session": lambda session, **_: session.is_held,
     "inner lock": lambda client, held, **_: client.lock(f"{held.name}/invoice").acquire(),
+    "get": lambda client, held, **_: client.get(held.name),
+    "locked": lambda lock, **_: lock.locked(),
+    "watch": lambda client, held, **_: client.watch(held.name),
 }
 
 
@@ -80,6 +83,27 @@ def test_a_job_that_a_signal_handler_ends_with_status_0_is_repeated(python, lock
     job = python(f"""
         import signal
         signal.signal(signal.SIGTERM, lambda *_: ({first}, sys.exit(0)))
+        with locks.lock(name, once="1h"):
+            signal.raise_signal(signal.SIGTERM)
+    """)
+    assert job.wait() == 0
+    assert is_repeated(locks, name)
+
+
+@pytest.mark.parametrize("handler", ["stop_once", "Stopper()"])
+def test_a_signal_handler_may_replace_itself_or_be_an_object(python, locks, name, handler):
+    job = python(f"""
+        import signal
+
+        def stop_once(number, frame):
+            signal.signal(number, signal.SIG_IGN)
+            sys.exit(0)
+
+        class Stopper:
+            def __call__(self, *_):
+                sys.exit(0)
+
+        signal.signal(signal.SIGTERM, {handler})
         with locks.lock(name, once="1h"):
             signal.raise_signal(signal.SIGTERM)
     """)

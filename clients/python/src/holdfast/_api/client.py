@@ -14,6 +14,7 @@ from .._core.values import Duration, seconds
 from .._io.holders import Caller
 from ..errors import LockBusy
 from ..models import Holder, Leader
+from . import completion
 from .async_client import AsyncClient
 from .base_client import BaseClient, present_as_method
 from .guard import SessionGuard
@@ -29,8 +30,9 @@ P = ParamSpec("P")
 
 def _method(query: Callable[Concatenate[Core, P], Operation[T]]) -> Callable[Concatenate[Client, P], T]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
-        engine = self._source().engine()
-        return engine.run(query(engine.core, *args, **kwargs))
+        with completion.noting_close():
+            engine = self._source().engine()
+            return engine.run(query(engine.core, *args, **kwargs))
 
     present_as_method(method, query, "Client")
     return method

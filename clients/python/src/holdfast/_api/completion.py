@@ -5,9 +5,14 @@ from __future__ import annotations
 import inspect
 import signal
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
+from itertools import pairwise
+from types import FrameType
 
 from .._io.log import log
+from ..errors import ClientClosed
 from . import nesting
 from .claim import Claim
 
@@ -42,6 +47,16 @@ def note_answer(*claims: Claim) -> None:
             it.kept.can_see_loss = True
 
 
+@contextmanager
+def noting_close() -> Iterator[None]:
+    """Surrounds a call whose error may tell the caller that its client is closed."""
+    try:
+        yield
+    except ClientClosed:
+        note_answer()
+        raise
+
+
 def _can_have_seen_close(claim: Claim) -> bool:
     kept = claim.kept
     within_reach = [kept, kept.session, *(it.kept for it in nesting.in_context())]
@@ -55,4 +70,14 @@ def _is_from_signal_handler(error: BaseException | None) -> bool:
     handlers = [signal.getsignal(number) for number in signal.valid_signals()]
     functions = [inspect.unwrap(it.func if isinstance(it, partial) else it) for it in handlers if callable(it)]
     codes = {getattr(it, "__code__", None) for it in functions}
-    return any(frame.f_code in codes for frame, _ in traceback.walk_tb(error.__traceback__))
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    return any(frame.f_code in codes or _interrupts(frame, caller) for caller, frame in pairwise(frames))
+
+
+def _interrupts(frame: FrameType, caller: FrameType) -> bool:
+    """A handler gets the interrupted frame as an argument. That shows it even if it is no longer installed."""
+    names, rest_name, _, values = inspect.getargvalues(frame)
+    arguments = [values.get(name) for name in names]
+    if rest_name and isinstance(rest := values.get(rest_name), tuple):
+        arguments.extend(rest)
+    return any(it is caller for it in arguments)

@@ -88,8 +88,9 @@ class Lock(LockRequest[G]):
 
     def locked(self) -> bool:
         """Asks the cluster whether anybody holds the lock, or one of these locks."""
-        engine = self._source().engine()
-        return any(engine.run(queries.get(engine.core, name)).holders for name in self._target.shares)
+        with completion.noting_close():
+            engine = self._source().engine()
+            return any(engine.run(queries.get(engine.core, name)).holders for name in self._target.shares)
 
     def __enter__(self) -> G:
         return self._acquire(self._target, is_block=True)

@@ -7,6 +7,7 @@ import weakref
 from .._core.events import EventStream
 from .._io.runtime import Runtime
 from ..models import Event
+from . import completion
 from .waiting import run
 
 
@@ -26,15 +27,17 @@ class Watch(_Watch):
     """Events for one consumer. After `Unreachable` the next call continues where it stopped."""
 
     def __init__(self, runtime: Runtime, selection: dict[str, str], since: int | None) -> None:
-        super().__init__(runtime, selection, since)
-        self._engine.run(self._stream.connect())
+        with completion.noting_close():
+            super().__init__(runtime, selection, since)
+            self._engine.run(self._stream.connect())
 
     def __iter__(self) -> Watch:
         return self
 
     def __next__(self) -> Event:
         if not self._stream.events:
-            self._engine.run(self._stream.fill())
+            with completion.noting_close():
+                self._engine.run(self._stream.fill())
         if not self._stream.events:
             raise StopIteration
         return self._stream.events.popleft()
