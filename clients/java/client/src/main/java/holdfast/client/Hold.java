@@ -223,7 +223,7 @@ public class Hold implements AutoCloseable {
 
     /** Closes the hold after its work has returned. Work that knows of a closing client may have stopped halfway. */
     void closeAfterReturn() {
-        if (!isClosed() && lease.options().isOnce() && lease.mayKnowOfClose()) {
+        if (!isClosed() && lease.options().isOnce() && lease.leases().callerMayKnowOfClose()) {
             lease.leases()
                     .warn("The job of the " + lease.target() + " returned after the closing client told it to stop, "
                             + "so its run does not count. If all its work is done, let it call Hold.complete().");
@@ -251,7 +251,7 @@ public class Hold implements AutoCloseable {
     private void interruptThreads() {
         synchronized (threadsToInterrupt) {
             if (!isClosed()) {
-                threadsToInterrupt.values().stream().distinct().forEach(Thread::interrupt);
+                threadsToInterrupt.values().stream().distinct().forEach(lease.leases()::interrupt);
             }
             threadsToInterrupt.clear();
         }

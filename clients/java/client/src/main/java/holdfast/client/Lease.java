@@ -135,8 +135,8 @@ final class Lease {
         isSignalExposed = true;
     }
 
-    boolean mayKnowOfClose() {
-        return isSignalExposed && leases.isClosing();
+    boolean isSignalExposed() {
+        return isSignalExposed;
     }
 
     /** Completes when the renewals stop, with the loss if there was one. */

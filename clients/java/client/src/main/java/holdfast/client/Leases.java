@@ -24,6 +24,7 @@ final class Leases {
     private final Map<String, Integer> countByOwner = new ConcurrentHashMap<>();
     private final Map<CompletableFuture<Boolean>, Optional<Lease>> cancellations = new ConcurrentHashMap<>();
     private final Set<CompletableFuture<?>> unfinished = ConcurrentHashMap.newKeySet();
+    private final Set<Thread> interruptedWhileClosing = ConcurrentHashMap.newKeySet();
     private final AtomicBoolean closing = new AtomicBoolean();
     private final CompletableFuture<Boolean> closed = new CompletableFuture<>();
 
@@ -80,6 +81,21 @@ final class Leases {
 
     boolean isClosing() {
         return closing.get();
+    }
+
+    /** Tells a thread that one of its holds has signalled. */
+    void interrupt(Thread thread) {
+        if (isClosing()) {
+            interruptedWhileClosing.add(thread);
+        }
+        thread.interrupt();
+    }
+
+    /** A close signals all holds, so a job can also learn of it from one around it. */
+    boolean callerMayKnowOfClose() {
+        boolean isWatched =
+                CurrentHolds.innermostFirst().anyMatch(it -> it.lease().isSignalExposed());
+        return isClosing() && (isWatched || interruptedWhileClosing.contains(Thread.currentThread()));
     }
 
     void checkOpen() {

@@ -161,6 +161,7 @@ public final class Watch implements AutoCloseable {
 
     private void checkOpen() {
         if (closed.isDone()) {
+            CurrentHolds.exposeSignals();
             throw new IllegalStateException("The watch or its client is closed");
         }
     }

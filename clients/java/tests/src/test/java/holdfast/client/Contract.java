@@ -254,6 +254,42 @@ abstract class Contract {
     }
 
     @Test
+    void aJobIsRepeatedIfAHoldAroundItReportsTheClose() throws Exception {
+        try (var outer = locks.lock(name + "/outer");
+                var current = outer.makeCurrent()) {
+            var lost = outer.whenLost().toCompletableFuture();
+            locks.runOnce(name, ofHours(1), held -> {
+                locks.close(ofMinutes(1));
+                lost.get();
+            });
+        }
+        assertThat(others.runOnce(name, ofHours(1), Hold::check)).isTrue();
+    }
+
+    @Test
+    void aJobIsRepeatedIfAnotherHoldInterruptsItAtTheClose() throws Exception {
+        try (var outer = locks.lock(name + "/outer");
+                var interrupts = outer.interruptOnLoss()) {
+            locks.runOnce(name, ofHours(1), held -> {
+                locks.close(ofMinutes(1));
+                assertThat(Thread.interrupted()).isTrue();
+            });
+        }
+        assertThat(others.runOnce(name, ofHours(1), Hold::check)).isTrue();
+    }
+
+    @Test
+    void aJobIsRepeatedIfTheCloseEndsItsWatch() throws Exception {
+        locks.runOnce(name, ofHours(1), held -> {
+            try (var events = locks.watch(name + "/quiet")) {
+                locks.close(ofMinutes(1));
+                assertThatThrownBy(events::take).hasMessageContaining("closed");
+            }
+        });
+        assertThat(others.runOnce(name, ofHours(1), Hold::check)).isTrue();
+    }
+
+    @Test
     void aLossInterruptsTheOuterScopeAfterANestedOneHasEnded() throws Exception {
         Hold held = locks.lock(name);
         var nestedEnded = new CountDownLatch(1);
