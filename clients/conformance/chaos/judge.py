@@ -57,7 +57,7 @@ def main() -> int:
         findings.append(str(failure))
     except asyncio.CancelledError:
         findings.append("the judge was stopped")
-    findings += violations(judge.spans, witness.commits())
+    findings += violations(judge.spans, witness)
     if args.spans:
         args.spans.write_text("".join(f"{json.dumps(asdict(it))}\n" for it in judge.spans))
     for client in clients:
@@ -137,7 +137,8 @@ class Judge:
         for number, client in enumerate(it.client for it in self._rivals):
             rival = self._rivals[(number + self._round) % len(self._rivals)]
             holder = Holder(client, self.spans, f"{self._contested}/{client.name}", rival)
-            await holder.start(route, nodes)
+            # The bursts of all clients would overload a single node of a small machine.
+            await holder.start(route, [nodes[number % len(nodes)]] if route == "balancer" else nodes)
             self._holders.append(holder)
 
     async def _stop_holders(self) -> None:

@@ -76,6 +76,7 @@ class Holder:
 
     async def start(self, route: str, nodes: Sequence[str]) -> None:
         """Starts the driver with the nodes as its endpoints, or with one address or the name of a load balancer."""
+        self._nodes = nodes
         await self._balancer.start(nodes)
         routes = {
             "nodes": nodes,
@@ -95,6 +96,7 @@ class Holder:
         """Takes the lock, and keeps checking it."""
         await self._take("acquire", ttl)
         self._span.must_last = True
+        self._span.nodes = self._nodes
         self._checks = asyncio.create_task(self._keep_checking())
 
     async def outlast(self) -> None:

@@ -7,6 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
+from witness import Witness
+
 
 @dataclass
 class Span:
@@ -21,7 +23,9 @@ class Span:
     end: float
     """The reading before the last check that said "held". Until there is such a check, it equals the start."""
     must_last: bool = False
-    """Whether only an outage of the cluster excuses a loss."""
+    """Whether only an outage of `nodes` excuses a loss."""
+    nodes: Sequence[str] = ()
+    """The nodes that the client's endpoints lead to."""
     lost_at: float | None = None
     reason: str = ""
 
@@ -29,8 +33,8 @@ class Span:
         return f"{self.client} (fence {self.fence}, from {self.start:.3f} to {self.end:.3f})"
 
 
-def violations(spans: Sequence[Span], commits: Sequence[float]) -> Iterator[str]:
-    """`commits` has the times at which the cluster was seen to serve, in order."""
+def violations(spans: Sequence[Span], witness: Witness) -> Iterator[str]:
+    """One line for each broken promise, which begins with the name of its check."""
     held = sorted((it for it in spans if it.end > it.start), key=lambda it: it.start)
     for lock in sorted({it.lock for it in held}):
         for earlier, later in pairwise(it for it in held if it.lock == lock):
@@ -40,12 +44,12 @@ def violations(spans: Sequence[Span], commits: Sequence[float]) -> Iterator[str]
                 yield f"fence_order: the fence of {lock} did not rise from {earlier} to {later}"
     for span in spans:
         if span.must_last and span.lost_at is not None:
-            outage = longest_outage(commits, span.lost_at - span.ttl, span.lost_at)
+            outage = longest_outage(witness.commits(span.nodes), span.lost_at - span.ttl, span.lost_at)
             # A third of the lease passes before a renewal is due, and the client gets another third for its retries.
             if outage < span.ttl / 3:
                 yield (
                     f"nothing_lost: {span} lost {span.lock} ({span.reason}), "
-                    f"although the cluster never paused for more than {outage:.1f} s of its {span.ttl:g} s lease"
+                    f"although its nodes never paused for more than {outage:.1f} s of its {span.ttl:g} s lease"
                 )
 
 

@@ -19,19 +19,19 @@ class Witness:
     """Keeps taking new locks at each node, until the process ends."""
 
     def __init__(self, nodes: Sequence[str]) -> None:
-        self._commits = [time.monotonic()]
+        self._commits = {node: [time.monotonic()] for node in nodes}
         for node in nodes:
-            threading.Thread(target=self._watch, args=[urlsplit(node).netloc], daemon=True).start()
+            threading.Thread(target=self._watch, args=[node], daemon=True).start()
 
-    def commits(self) -> list[float]:
-        """Its own start and the times of its grants, in order."""
-        return sorted(self._commits)
+    def commits(self, nodes: Sequence[str]) -> list[float]:
+        """Its own start and the times of its grants at these nodes, in order."""
+        return sorted(at for node in nodes for at in self._commits[node])
 
-    def _watch(self, address: str) -> None:
+    def _watch(self, node: str) -> None:
         while True:
             with suppress(OSError, http.client.HTTPException):
-                if _grants(address):
-                    self._commits.append(time.monotonic())
+                if _grants(urlsplit(node).netloc):
+                    self._commits[node].append(time.monotonic())
             time.sleep(PAUSE_S)
 
 
