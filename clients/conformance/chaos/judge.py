@@ -48,7 +48,6 @@ def main() -> int:
         parser.error(f"a driver may lack only burst and close here, not {min(unknown)}")
     nodes = args.endpoints.split(",")
 
-    witness = Witness(nodes)
     judge = Judge(clients, nodes)
     findings = []
     try:
@@ -57,7 +56,7 @@ def main() -> int:
         findings.append(str(failure))
     except asyncio.CancelledError:
         findings.append("the judge was stopped")
-    findings += violations(judge.spans, witness)
+    findings += violations(judge.spans, judge.witness)
     if args.spans:
         args.spans.write_text("".join(f"{json.dumps(asdict(it))}\n" for it in judge.spans))
     for client in clients:
@@ -80,10 +79,11 @@ class Judge:
 
     def __init__(self, clients: Sequence[Client], nodes: Sequence[str]) -> None:
         self.spans: list[Span] = []
+        self.witness = Witness(nodes)
         self._nodes = nodes
         self._contested = f"judge-{secrets.token_hex(4)}"
         self._rivals = [Rival(client, self.spans, self._contested) for client in clients]
-        self._rival_tasks: list[asyncio.Task[None]] = []
+        self._background: list[asyncio.Task[None]] = []
         self._holders: list[Holder] = []
         self._round = 0
 
@@ -100,8 +100,9 @@ class Judge:
             for rival in self._rivals:
                 await rival.driver.start(rival.client.command, self._nodes)
                 cleanup.push_async_callback(rival.driver.stop)
-                self._rival_tasks.append(asyncio.create_task(rival.run()))
-                cleanup.callback(self._rival_tasks[-1].cancel)
+            for endless in (self.witness.run(), *(it.run() for it in self._rivals)):
+                self._background.append(asyncio.create_task(endless))
+                cleanup.callback(self._background[-1].cancel)
             await self._all_rivals_win()
             while (line := await lines.readline()) not in (b"verdict\n", b""):
                 await self._step(line.decode().split())
@@ -155,8 +156,8 @@ class Judge:
         pending = {asyncio.create_task(step, name=name) for name, step in steps.items()}
         try:
             while pending:
-                # A rival's task ends only if its driver does.
-                tasks = [*pending, *self._rival_tasks]
+                # A task in the background ends only with an error.
+                tasks = [*pending, *self._background]
                 done, _ = await asyncio.wait(tasks, timeout=STEP_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     late = " and ".join(sorted(it.get_name() for it in pending))

@@ -108,7 +108,7 @@ class Holder:
         """Fills the client's pool of connections, which the load balancer then forgets."""
         if "burst" not in self._client.without:
             self._balancer.delay_s = 0.1  # The requests overlap, so each needs a connection.
-            self.driver.send("burst", name=self._lock, count=BURST, ttl_ms=4500, hold_ms=2000)
+            self.driver.send("burst", name=self._lock, count=BURST, ttl_ms=9000, hold_ms=3500)
             await self.driver.event("burst")
             self._balancer.delay_s = 0
         self._balancer.forget()
