@@ -66,7 +66,7 @@ impl<R: Runtime> Elections<R> {
         // The ballot is an error once the Raft core has stopped.
         while let Ok(ballot) = self.consensus.ballot().await {
             let wait = self.campaign_if_due(&ballot).await;
-            if let Select2::First(node) = R::select2(next_lost(&mut lost), R::sleep(wait)).await
+            if let Select2::First(node) = R::select2(next_lost(&mut lost), self.pause(wait)).await
                 && let Some(followed) = self.followed().filter(|followed| followed.leader.node == node)
                 && !self.is_alive(&followed.leader).await
                 && let Ok(ballot) = self.consensus.ballot().await
@@ -76,14 +76,22 @@ impl<R: Runtime> Elections<R> {
         }
     }
 
+    /// Sleeps until the next check. If a leader is elected meanwhile, that check is due within its shorter timeout.
+    async fn pause(&self, wait: Duration) {
+        let first = wait.min(self.consensus.leadership.election_timeout());
+        R::sleep(first).await;
+        if first < wait && self.heard_leader().is_none() {
+            R::sleep(wait - first).await;
+        }
+    }
+
     /// Returns the time until the next check.
     async fn campaign_if_due(&self, ballot: &Ballot<R>) -> Duration {
         let leadership = &self.consensus.leadership;
         if ballot.leads {
             return self.random_timeout();
         }
-        // A node that has just started may not have heard its leader yet.
-        let followed = self.followed().filter(|_| leadership.last_message().is_some());
+        let followed = self.heard_leader();
         let timeout = match &followed {
             Some(_) => leadership.election_timeout(),
             None => leadership.election_time() + self.random_timeout(),
@@ -125,6 +133,11 @@ impl<R: Runtime> Elections<R> {
 
     async fn is_alive(&self, leader: &PeerAddress) -> bool {
         R::timeout(PROBE_TIMEOUT, self.reports.of(leader)).await.is_ok_and(|report| report.is_some())
+    }
+
+    /// A node that has just started may not have heard its leader yet.
+    fn heard_leader(&self) -> Option<Followed<R>> {
+        self.followed().filter(|_| self.consensus.leadership.last_message().is_some())
     }
 
     /// `None` unless this node is a follower that may vote.

@@ -197,6 +197,7 @@ impl<R: Runtime> Replica<R> {
     pub async fn shutdown(&self) {
         self.drain().await;
         self.0.tasks.close().await;
+        self.0.consensus.leadership.update(None, &self.0.effects.progress.get()); // The task that does this has ended.
         self.0.housekeeper.update_node_store().await;
         let _ = self.0.consensus.raft.shutdown().await; // It fails only if the core has panicked, which is as good as stopped.
         // Cancelled tasks may still own the store. It must not write when the last of them drops it.
