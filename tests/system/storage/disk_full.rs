@@ -47,7 +47,7 @@ impl Drop for SmallDisk {
 }
 
 async fn cluster_with_small_disk(disk: &SmallDisk) -> Cluster {
-    Setup { data_dirs: vec![disk.0.join("data")], ..Setup::nodes(3) }.start().await
+    Setup { data_dirs: vec![disk.0.join("data")], ..Setup::nodes(3) }.with_redis().start().await
 }
 
 fn place() -> tempfile::TempDir {
@@ -85,6 +85,7 @@ async fn a_leader_low_on_disk_steps_down_and_recovers() {
     assert_eq!((refused.status, refused.code()), (503, "no_space"));
     assert!(short.log().contains("short of disk space"));
     assert!(short.client().get("/livez").await.unwrap().is_ok());
+    assert_eq!(short.redis().await.ask("ROLE").await, "[master, 0, []]", "releases must still reach it");
 
     fs::remove_file(ballast).unwrap();
     short.ready(PATIENCE).await;

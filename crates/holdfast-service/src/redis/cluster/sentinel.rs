@@ -41,7 +41,7 @@ impl RedisService {
             .status()
             .checks
             .iter()
-            .all(|check| check.failure.is_none() || check.kind == CheckKind::Disk)
+            .all(|check| check.failure.is_none() || check.kind == CheckKind::DiskFull)
     }
 
     /// The Sentinel ports of the other members, as last heard.
