@@ -114,8 +114,7 @@ mod tests {
     fn the_console_has_no_way_to_turn_text_into_code_or_to_store_a_key() {
         let sinks =
             ["innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval", "Function(", "srcdoc"];
-        let others =
-            ["style=", "<style", "<script>", "://", "@import", "url(", "Storage", "cookie", "Date.now"];
+        let others = ["style=", "<style", "<script>", "://", "@import", "url(", "Storage", "cookie"];
         for text in SCRIPTS.iter().chain(STYLES).map(|(_, text)| *text).chain([HTML]) {
             for word in sinks.iter().chain(&others) {
                 assert!(!text.contains(word), "{word}");
@@ -123,6 +122,14 @@ mod tests {
             let handler = text.split_whitespace().find(|word| word.starts_with("on") && word.contains('='));
             assert_eq!(handler, None);
         }
+    }
+
+    /// Durations come from the node and the monotonic clock. The browser's wall clock may be wrong.
+    #[test]
+    fn the_console_reads_the_wall_clock_only_to_show_clock_times() {
+        let lines = SCRIPTS.iter().flat_map(|(_, text)| text.lines());
+        let readers: Vec<_> = lines.filter(|line| line.contains("Date.now")).collect();
+        assert!(matches!(readers[..], [only] if only.contains("const unixMsOf")), "{readers:?}");
     }
 
     #[test]
