@@ -18,7 +18,6 @@ fn crates_of(options: &[&str]) -> BTreeSet<String> {
             "--format={p} [{f}]",
         ])
         .args(options)
-        .env("CARGO_RESOLVER_FEATURE_UNIFICATION", "selected")
         .current_dir(files::root())
         .output()
         .unwrap();

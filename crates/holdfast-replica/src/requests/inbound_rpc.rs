@@ -154,7 +154,6 @@ impl<R: Runtime> Service<R> {
             *self.incoming.lock().expect("no holder panics") = Some(incoming);
             return Ok(ChunkReply::Next);
         }
-        // The file must be durable even if the log covers it: the reply does not wait for the log's fsync.
         let snapshot = incoming.writer.finish().await?;
         let installed =
             self.inner.consensus.raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
@@ -362,7 +361,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_acknowledged_snapshot_survives_the_loss_of_the_unsynced_log() {
+    async fn a_snapshot_that_the_unsynced_log_covers_is_not_acknowledged_and_survives_its_loss() {
         const LAST: u64 = 1_000;
         // openraft skips both snapshots as already committed.
         for index in [LAST - 1, LAST] {
@@ -374,7 +373,8 @@ mod tests {
             let append = tokio::time::timeout(Duration::from_millis(100), follower.append(6..LAST + 1, LAST));
             assert!(append.await.is_err(), "the entries are not durable");
             assert_eq!(follower.replica.0.storage.log.last().unwrap().index, LAST);
-            tokio::time::timeout(Duration::from_secs(10), follower.send_snapshot(index)).await.unwrap();
+            let sent = tokio::time::timeout(Duration::from_secs(10), follower.send_snapshot(index));
+            assert!(sent.await.is_err(), "the reply waits for the log");
 
             disk.crash(|_| 0);
             let restarted = Follower::start(&Arc::new(disk.copy())).await;
