@@ -73,6 +73,21 @@ def test_a_redis_that_has_restarted_empty_gets_all_keys_on_request(move):
         assert move.old.address.ask("MGET", "lock:fence", "lock:job") == ["41", "token"]
 
 
+def test_data_is_not_merged_as_a_hold_or_a_counter(move):
+    old, new = move.start().client(move.old.address, decode_responses=True), move.client(move.ports[0])
+    old.pipeline().hset("o:cart", "a", 1).expire("o:cart", 600).set("o:user", "a", ex=600).set("o:stock", 10).execute()
+    move.take_over("--match=o:*", "--observe=0s")
+    new.pipeline().hset("o:cart", "b", 1).expire("o:user", 900).incrby("o:stock", 0).execute()
+    old.pipeline().hset("o:cart", "c", 1).set("o:user", "b", ex=600).set("o:stock", 3).execute()
+    new.set("o:lock", 1111, nx=True, ex=600)
+    old.set("o:lock", 2222, nx=True, ex=600)
+    assert 'since the take-over: "o:cart", "o:user".' in move.refused_hand_back()
+    new.delete("o:cart", "o:user")
+    assert "moved 1 key " in move.run("redis", "hand-back").stdout
+    assert old.mget("o:user", "o:stock", "o:lock") == ["b", "3", "1111"]
+    assert old.hgetall("o:cart") == {"a": "1", "c": "1"}
+
+
 def test_a_hand_back_tells_the_writes_of_an_aborted_one_from_those_of_a_program(move, threads):
     old = move.behind_a_gate().start().client(move.old.address, decode_responses=True)
     new = move.client(move.ports[0])

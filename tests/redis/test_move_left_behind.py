@@ -5,7 +5,8 @@ import signal
 import pytest
 import redis
 
-from servers import eventually
+from moves import OLD_REDIS
+from servers import SingleRedis, eventually
 
 
 def test_a_key_that_stayed_at_redis_is_refused_in_any_command_and_only_there(move):
@@ -36,7 +37,7 @@ def test_a_key_that_stayed_at_redis_is_refused_in_any_command_and_only_there(mov
     batch = new.pipeline(transaction=False).incr("lock:a").incr("fresh").incr("fence:monthly").incr("lock:a")
     first, fresh, refused, second = batch.execute(raise_on_error=False)
     assert (first, fresh, type(refused), second) == (1, 1, redis.ResponseError, 2)
-    move.wait_for_problem("was not taken over")
+    move.wait_for_problem('"fence:monthly" of database 0 was not taken over')
     old.delete("invoices")
     assert new.set("invoices", "second", nx=True)
 
@@ -61,3 +62,21 @@ def test_only_new_keys_outside_the_patterns_depend_on_the_old_redis(move):
         new.incr("forbidden")
     move.old.address.ask("ACL", "SETUSER", "default", "(+exists ~*)")
     assert new.incr("forbidden") == 1
+    assert 'needs the key "forbidden"' in move.refused_hand_back()
+
+
+def test_another_redis_does_not_say_that_a_key_is_absent(move, keep):
+    move.start().old.address.ask("SET", "fence:monthly", 41)
+    move.take_over()
+    other = keep(SingleRedis())
+    other.start(OLD_REDIS)
+    move.restart(move.ports[2:], f"--redis-upstream=redis://{other.address}")
+    move.wait_for_problem("a different Redis")
+    eventually("the node", lambda: move.ports[2].ask("INCR", "lock:fence"))
+    with pytest.raises(redis.ResponseError, match="a different Redis"):
+        move.ports[2].ask("INCR", "fence:monthly")
+
+
+def test_a_lock_in_another_database_stops_the_take_over(move):
+    move.start().client(move.ports[0], db=1).set("lock:job", "token", nx=True, ex=600)
+    assert "add --db 1" in move.refusal("--db=0", "--dry-run")

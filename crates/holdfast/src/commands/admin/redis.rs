@@ -162,10 +162,10 @@ fn checked(result: &RedisSwitched) -> String {
     if result.was_done {
         return switched(result);
     }
-    let RedisSwitched { keys, pause_ms, .. } = result;
+    let RedisSwitched { pause_ms, .. } = result;
     format!(
         "nothing stands in the way: {} would move, with a pause of about {pause_ms} ms{}",
-        count(*keys),
+        count(moved(result)),
         details(result)
     )
 }
@@ -177,10 +177,20 @@ fn switched(result: &RedisSwitched) -> String {
     }
     format!(
         "moved {} with a pause of {} ms; now {store}{}",
-        count(result.keys),
+        count(moved(result)),
         result.pause_ms,
         details(result)
     )
+}
+
+/// How many keys are written. An older node sends no groups.
+fn moved(result: &RedisSwitched) -> u64 {
+    if result.groups.is_empty() {
+        return result.keys;
+    }
+    let written =
+        result.groups.iter().filter(|group| matches!(group.action.as_str(), "copy" | "create" | "overwrite"));
+    written.map(|group| group.count).sum()
 }
 
 /// The paragraphs after the first line.

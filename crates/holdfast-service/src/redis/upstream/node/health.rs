@@ -20,8 +20,12 @@ const INHERITED: &str = "this cluster was restored from a backup or recovered, a
 impl Upstream {
     /// What is wrong at this node.
     pub fn warnings(&self) -> Vec<Warning> {
+        // The cluster's health puts the node's name before each warning.
+        let name = format!("node {} ", self.service.node_id());
+        let upstream =
+            self.upstream_warning(|_| "a key".to_owned()).map(|text| text.replace(&name, "this node "));
         Warning::of([
-            (CheckKind::RedisUpstream, self.upstream_warning()),
+            (CheckKind::RedisUpstream, upstream),
             (CheckKind::RedisStrayWrites, self.stray_warning()),
         ])
     }
@@ -38,13 +42,23 @@ impl Upstream {
         UpstreamMetrics { phase, forwarded: local.forwarded, strays: local.strays.count }
     }
 
-    fn upstream_warning(&self) -> Option<String> {
+    /// The warnings for an admin. Unlike the public ones, they name a key that stayed behind.
+    pub(super) fn problems(&self) -> Vec<String> {
+        self.upstream_warning(|name| format!("the key \"{name}\""))
+            .into_iter()
+            .chain(self.stray_warning())
+            .collect()
+    }
+
+    fn upstream_warning(&self, show_key: fn(&str) -> String) -> Option<String> {
         let mut found = Vec::from_iter(self.problem());
         let local = self.local();
         found.extend(local.probed.warnings.iter().cloned());
         found.extend(local.has_inherited_forwarding.then(|| INHERITED.into()));
-        let refusal = local.left_behind.as_ref().filter(|(at, _)| at.elapsed() < WARNING_DURATION);
-        found.extend(refusal.map(|(_, why)| format!("commands were refused, because {why}")));
+        let refusal = local.left_behind.as_ref().filter(|(at, ..)| at.elapsed() < WARNING_DURATION);
+        found.extend(
+            refusal.map(|(_, name, why)| format!("commands were refused, because {} {why}", show_key(name))),
+        );
         (!found.is_empty()).then(|| found.join(". Also, "))
     }
 
@@ -57,7 +71,11 @@ impl Upstream {
             return self.local().problem.clone();
         }
         if stage.phase == Phase::TakenOver {
-            let fault = self.local().strays.fault.clone()?;
+            let reached = self.local().reached.clone();
+            let wrong_server = reached.and_then(|reached| self.check_source(&reached).err());
+            let fault = wrong_server
+                .map(|fault| self.describe(&fault))
+                .or_else(|| self.local().strays.fault.clone())?;
             return Some(format!(
                 "new keys outside the patterns may be refused, and no forgotten instance is noticed, because {fault}. Mend \
                  that, or if Redis is gone for good, remove --redis-upstream"

@@ -6,12 +6,13 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use holdfast_core::keys::{Draft, Key};
 use holdfast_redis::{Protocol, Reply};
+use holdfast_replica::requests::Consistency;
 use tokio::time::{Instant, timeout};
 
 use super::state::Upstream;
 use crate::redis::run::absent::OtherStore;
 use crate::redis::state::RedisService;
-use crate::redis::upstream::server::{Fault, Patterns, RemoteKey, printable};
+use crate::redis::upstream::server::{Fault, Identity, Patterns, RemoteKey, printable};
 
 /// So many lookups run at once.
 pub(super) const LOOKUPS_MAX: usize = 8;
@@ -25,6 +26,21 @@ impl Upstream {
         }
     }
 
+    /// A server with another id at another address knows nothing about the keys that stayed behind.
+    pub(super) fn check_source(&self, reached: &Identity) -> Result<(), Fault> {
+        let local = self.local();
+        match &local.source {
+            Some(source) if source.id != reached.id && !source.addresses.contains(self.address()) => {
+                Err(Fault::Unusable(format!(
+                    "it is a different Redis than the one at {} that the keys came from. Correct --redis-upstream, or after \
+                     a failover hand back and take over again",
+                    source.addresses.first().map_or("", String::as_str)
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// See [`Link::exist`](crate::redis::upstream::server::Link::exist).
     async fn look_up(&self, keys: &[RemoteKey]) -> Result<Vec<Result<bool, String>>, String> {
         let config = self.config.as_ref().ok_or_else(|| self.lacks_flag())?;
@@ -33,11 +49,15 @@ impl Upstream {
         if let Some(outage) = self.local().probed.outage.clone() {
             return Err(outage);
         }
+        if self.replica().read(Consistency::Stale, |table, _| self.follow_table(table)).await.is_err() {
+            return Err("the node cannot read the state of the move".into());
+        }
         let ask = async {
             let mut link = match self.take_idle_link() {
                 Some(link) => link,
                 None => self.open_link(config, Protocol::Resp2).await?,
             };
+            self.check_source(&link.identity)?;
             let answers = link.exist(keys).await?;
             self.keep_idle_link(link);
             Ok(answers)
@@ -87,9 +107,9 @@ impl OtherStore for Upstream {
     fn refuse(&self, key: &Key, why: &str) -> Reply {
         let place = format!("of database {} was not taken over, and {why}", key.db());
         let mut local = self.local();
-        // An outage has a warning of its own, which ends with it. Warnings are public, so this one names no key.
+        // An outage has a warning of its own, which ends with it.
         if local.probed.outage.is_none() {
-            local.left_behind = Some((Instant::now(), format!("a key {place}")));
+            local.left_behind = Some((Instant::now(), printable(key.name()), place.clone()));
         }
         Reply::error(format!("ERR Nothing was done: the key \"{}\" {place}", printable(key.name())))
     }

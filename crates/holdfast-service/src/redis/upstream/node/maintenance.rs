@@ -117,6 +117,7 @@ impl Upstream {
         let mut local = self.local();
         local.notes.follow(&table.upstream().traffic);
         local.has_inherited_forwarding = self.is_configured() && table.has_inherited_forwarding();
+        local.source = (table.upstream().phase == Phase::TakenOver).then(|| table.upstream().server.clone());
         local.left_behind.take_if(|_| table.upstream().phase == Phase::Forwarding);
     }
 

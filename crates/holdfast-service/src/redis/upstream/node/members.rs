@@ -134,7 +134,7 @@ impl Upstream {
     }
 
     fn report(&self) -> Report {
-        let warnings = self.warnings().into_iter().map(|warning| warning.detail).collect();
+        let warnings = self.problems();
         let local = self.local();
         Report {
             has_port: self.has_port,

@@ -55,8 +55,10 @@ pub(crate) struct Local {
     /// See [`holdfast_core::LockTable::has_inherited_forwarding`].
     pub(super) has_inherited_forwarding: bool,
     pub(super) probed: Probed,
-    /// When and why the node has last refused a key that was not taken over.
-    pub(super) left_behind: Option<(Instant, String)>,
+    /// When the node has last refused a key that was not taken over, its name, and why.
+    pub(super) left_behind: Option<(Instant, String, String)>,
+    /// After a take-over, the server that the keys came from.
+    pub(super) source: Option<Server>,
     pub(crate) forwarded: u64,
     pub(crate) notes: Notes,
     pub(crate) observation: Option<Observation>,

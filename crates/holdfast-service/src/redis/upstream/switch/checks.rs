@@ -40,6 +40,17 @@ pub(super) fn unmatched(traffic: &Traffic, patterns: &Patterns) -> Option<String
     ))
 }
 
+pub(super) fn other_databases(used: &BTreeSet<u8>, patterns: &Patterns) -> Option<String> {
+    let others = used.difference(patterns.databases.as_ref()?);
+    let flags = Vec::from_iter(others.map(|db| format!("--db {db}"))).join(" ");
+    (!flags.is_empty()).then(|| {
+        format!(
+            "keys have passed through in other databases. If they belong to locks, add {flags}. Otherwise give them a \
+             connection of their own to Redis, and run `holdfast redis forget`"
+        )
+    })
+}
+
 /// A lock over HTTP excludes a key of the cluster, but not one of the upstream. A lone `*` means keys, not every lock.
 pub(super) fn held_over_http(
     draft: &Draft,

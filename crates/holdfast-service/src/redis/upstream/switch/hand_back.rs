@@ -122,7 +122,9 @@ fn is_another(state: &UpstreamState, server: &Server) -> Option<String> {
     let is_same = state.server.id == server.id || server.addresses.is_subset(&state.server.addresses);
     (state.phase == Phase::TakenOver && !is_same).then(|| {
         format!(
-            "the keys came from {:?}, and the nodes now reach a different Redis. --new-redis writes all keys to that one",
+            "the keys came from {:?}, and the nodes now reach a different Redis. If it has the data of the former one, as \
+             after a failover, add `--new-redis --missing drop`, first with --dry-run. If it is empty, --new-redis alone \
+             writes all keys to it",
             Vec::from_iter(&state.server.addresses)
         )
     })

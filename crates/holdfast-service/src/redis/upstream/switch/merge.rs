@@ -1,7 +1,5 @@
 //! Decides what a hand-back does with one key. It overwrites or deletes only what the cluster has changed.
 
-use std::cmp::Ordering;
-
 use holdfast_api::upstream::{HandBackRequest, MissingKeys};
 use holdfast_core::upstream::Fingerprint;
 use holdfast_redis::parse_integer;
@@ -15,6 +13,8 @@ pub(super) struct Case<'a> {
     pub(super) theirs: Option<&'a Content>,
     /// Whether the cluster's key is a take with a TTL.
     pub(super) is_hold: bool,
+    /// Whether the take-over has made that take, and no client.
+    pub(super) is_copied: bool,
     /// The upstream's time after its key was read.
     pub(super) now_unix_ms: u64,
     /// Whether the upstream has restarted or was replaced since the take-over.
@@ -52,7 +52,9 @@ pub(super) enum Obstacle {
     ChangedInBoth,
     NotTakenOver,
     Missing,
-    CounterFell,
+    ChangedAndMissing,
+    MayBeStale,
+    DiffersAtNewServer,
     WouldOverwrite,
     WouldDelete,
 }
@@ -68,25 +70,19 @@ impl Case<'_> {
     }
 
     fn only_in_cluster(&self, own: &Content) -> Decision {
-        let has_expired = |before: Fingerprint| {
-            before.expires_unix_ms.is_some_and(|at| at <= self.now_unix_ms + DEADLINE_TOLERANCE_MS)
-        };
+        let request = self.request;
         match self.past {
             Past::Changed(None) | Past::NotTakenOver => Decision::Replace,
-            Past::Changed(Some(before)) if has_expired(before) => Decision::Replace,
-            Past::Unchanged(before) if has_expired(before) && !self.request.new_redis => Decision::Leave,
-            Past::Changed(_) | Past::Unknown { .. } if self.is_hold || own.count().is_some() => {
-                Decision::Replace
-            }
-            Past::Unknown { .. } if self.request.overwrite && self.request.missing.is_none() => {
-                Decision::Replace
-            }
-            Past::Unchanged(_) | Past::Changed(_) | Past::Unknown { .. } => match self.request.missing {
-                Some(MissingKeys::Drop) => Decision::Leave,
-                Some(MissingKeys::Write) => Decision::Replace,
-                None if self.request.new_redis => Decision::Replace,
-                Some(_) | None => Decision::Refuse(Obstacle::Missing),
-            },
+            _ if self.writes_all() => Decision::Replace,
+            Past::Changed(Some(before)) if self.has_expired(before) => Decision::Replace,
+            Past::Unchanged(before) if self.has_expired(before) => Decision::Leave,
+            _ if matches!(request.missing, Some(MissingKeys::Write)) => Decision::Replace,
+            Past::Unchanged(_) if matches!(request.missing, Some(MissingKeys::Drop)) => Decision::Leave,
+            Past::Unchanged(_) => Decision::Refuse(Obstacle::Missing),
+            Past::Changed(_) if self.is_hold || own.count().is_some() => Decision::Replace,
+            Past::Unknown { .. } if self.is_hold && !self.is_copied => Decision::Replace,
+            Past::Unknown { .. } if request.overwrite && request.missing.is_none() => Decision::Replace,
+            Past::Changed(_) | Past::Unknown { .. } => Decision::Refuse(Obstacle::ChangedAndMissing),
         }
     }
 
@@ -105,16 +101,19 @@ impl Case<'_> {
 
     fn in_both(&self, own: &Content, theirs: &Content) -> Decision {
         match self.past {
+            Past::NotTakenOver if self.request.overwrite || is_alike(own, theirs) => {
+                self.as_hold_or_counter(own, theirs).unwrap_or(Decision::Replace)
+            }
             Past::NotTakenOver => Decision::Refuse(Obstacle::NotTakenOver),
             Past::Unchanged(before) if theirs.is_still(&before) => Decision::Leave,
+            Past::Unchanged(before) => self.changed_at_upstream(before, own, theirs),
             Past::Changed(Some(before)) if theirs.is_still(&before) => Decision::Replace,
-            Past::Unchanged(_) | Past::Changed(_) if self.request.new_redis && self.is_other_server => {
-                self.as_hold_or_counter(own, theirs).unwrap_or(self.if_confirmed(Obstacle::WouldOverwrite))
+            Past::Changed(Some(before)) if own.ttl_ms.is_none() && own.is_still(&before) => {
+                self.changed_at_upstream(before, own, theirs)
             }
-            Past::Unchanged(_) if self.is_other_server && has_fallen(own, theirs) => {
-                Decision::Refuse(Obstacle::CounterFell)
-            }
-            Past::Unchanged(_) => Decision::Leave,
+            Past::Changed(_) if self.writes_all() && self.is_other_server => self
+                .as_hold_or_counter(own, theirs)
+                .unwrap_or(self.if_confirmed(Obstacle::DiffersAtNewServer)),
             Past::Changed(_) => {
                 self.as_hold_or_counter(own, theirs).unwrap_or(Decision::Refuse(Obstacle::ChangedInBoth))
             }
@@ -123,13 +122,29 @@ impl Case<'_> {
                 Some(Decision::Leave) if matches!(self.past, Past::Unknown { is_stray: true }) => {
                     Decision::Leave
                 }
-                Some(decision)
-                    if own.digest() == theirs.digest() && own.ttl_ms.is_some() == theirs.ttl_ms.is_some() =>
-                {
-                    decision
-                }
+                Some(decision) if is_alike(own, theirs) => decision,
                 _ => self.if_confirmed(Obstacle::WouldOverwrite),
             },
+        }
+    }
+
+    /// Only the upstream's key differs from the copied one. At another server, it may be older instead of newer.
+    fn changed_at_upstream(&self, before: Fingerprint, own: &Content, theirs: &Content) -> Decision {
+        if !self.is_other_server {
+            return Decision::Leave;
+        }
+        if self.writes_all() {
+            return match self.as_hold_or_counter(own, theirs) {
+                Some(Decision::Leave) => Decision::Leave,
+                _ => self.if_confirmed(Obstacle::DiffersAtNewServer),
+            };
+        }
+        let ends_earlier = theirs.expires_unix_ms().is_some_and(|at| Some(at) < before.expires_unix_ms);
+        let has_lost_hold = self.is_hold && (ends_earlier || own.digest() != theirs.digest());
+        if !self.has_expired(before) && (has_lost_hold || has_fallen(own, theirs)) {
+            Decision::Refuse(Obstacle::MayBeStale)
+        } else {
+            Decision::Leave
         }
     }
 
@@ -138,14 +153,35 @@ impl Case<'_> {
         let end = |content: &Content| content.expires_unix_ms().unwrap_or(u64::MAX);
         let is_theirs_newer = if own.digest() == theirs.digest() {
             end(theirs) >= end(own)
-        } else if let (Some(own), Some(theirs)) = (own.count(), theirs.count()) {
-            theirs > own
         } else if self.is_hold && theirs.ttl_ms.is_some() && own.kind == theirs.kind {
             is_entered_more_often(own, theirs)
+                .or_else(|| self.are_two_holders(own, theirs).then_some(false))?
         } else {
-            return None;
+            theirs.count()? > own.count()?
         };
         Some(if is_theirs_newer { Decision::Leave } else { Decision::Replace })
+    }
+
+    /// Whether two different values with a TTL can be those of one lock.
+    fn are_two_holders(&self, own: &Content, theirs: &Content) -> bool {
+        // A copied hold keeps a new holder out of at least one store until its deadline.
+        let was_free = match self.past {
+            Past::Changed(Some(before)) | Past::Unchanged(before) => {
+                self.has_expired(before) || theirs.digest() == before.digest
+            }
+            Past::Changed(None) | Past::NotTakenOver | Past::Unknown { .. } => true,
+        };
+        let may_be_counter = self.is_copied && own.count().is_some();
+        was_free && !may_be_counter && theirs.sorted_elements().len() == 1
+    }
+
+    /// With `--missing drop`, the operator says that the new server has the data of the former one.
+    fn writes_all(&self) -> bool {
+        self.request.new_redis && !matches!(self.request.missing, Some(MissingKeys::Drop))
+    }
+
+    fn has_expired(&self, before: Fingerprint) -> bool {
+        before.expires_unix_ms.is_some_and(|at| at <= self.now_unix_ms + DEADLINE_TOLERANCE_MS)
     }
 
     fn if_confirmed(&self, otherwise: Obstacle) -> Decision {
@@ -153,19 +189,36 @@ impl Case<'_> {
     }
 }
 
-fn has_fallen(own: &Content, theirs: &Content) -> bool {
-    own.ttl_ms.is_none() && own.count().zip(theirs.count()).is_some_and(|(own, theirs)| theirs < own)
+fn is_alike(own: &Content, theirs: &Content) -> bool {
+    own.digest() == theirs.digest() && own.ttl_ms.is_some() == theirs.ttl_ms.is_some()
 }
 
-/// A reentrant lock is a hash with a count for each holder.
-fn is_entered_more_often(own: &Content, theirs: &Content) -> bool {
-    let order = |own: &[u8], theirs: &[u8]| Some(parse_integer(theirs)?.cmp(&parse_integer(own)?));
-    let mut fields = own.sorted_elements().into_iter().zip(theirs.sorted_elements());
-    own.kind == "hash"
-        && own.items.len() == theirs.items.len()
-        && fields.all(|(own, theirs)| {
-            own == theirs || own[0] == theirs[0] && order(&own[1], &theirs[1]) == Some(Ordering::Greater)
-        })
+/// Whether a number is lower at the upstream. A field that a hash lacks counts as 0, as for `HINCRBY`.
+fn has_fallen(own: &Content, theirs: &Content) -> bool {
+    let is_lower =
+        |own: Option<i64>, theirs: Option<i64>| own.zip(theirs).is_some_and(|(own, theirs)| theirs < own);
+    if own.kind != "hash" || theirs.kind != "hash" {
+        return is_lower(own.count(), theirs.count());
+    }
+    let fields = theirs.sorted_elements();
+    own.items.chunks_exact(2).any(|pair| {
+        let found = fields.binary_search_by(|field| field[0].cmp(&pair[0]));
+        is_lower(parse_integer(&pair[1]), found.map_or(Some(0), |at| parse_integer(&fields[at][1])))
+    })
+}
+
+/// A reentrant lock is a hash with a count for each holder. None unless the two differ in exactly one such count.
+fn is_entered_more_often(own: &Content, theirs: &Content) -> Option<bool> {
+    if own.kind != "hash" || own.items.len() != theirs.items.len() {
+        return None;
+    }
+    let fields = own.sorted_elements().into_iter().zip(theirs.sorted_elements());
+    let mut differing = fields.filter(|(own, theirs)| own != theirs);
+    let (own, theirs) = differing.next()?;
+    if own[0] != theirs[0] || differing.next().is_some() {
+        return None;
+    }
+    Some(parse_integer(&theirs[1])? > parse_integer(&own[1])?)
 }
 
 #[cfg(test)]
@@ -177,10 +230,15 @@ mod tests {
 
     const STATES: [&str; 8] = ["", "paid", "unpaid", "5", "7", "a@500", "a@9000", "b@9000"];
 
-    /// A string, with its deadline after an `@`.
+    /// A string or a hash such as `a=1,b=2`, with its deadline after an `@`.
     fn content(text: &str) -> Option<Content> {
         let (value, deadline) = text.split_once('@').unwrap_or((text, ""));
-        (!text.is_empty()).then(|| Content::of(&Value::String(value.into()), deadline.parse().ok(), 0))
+        let mut content = Content::of(&Value::String(value.into()), deadline.parse().ok(), 0);
+        if value.contains('=') {
+            content.kind = "hash".into();
+            content.items = value.split(['=', ',']).map(|item| bytes::Bytes::from(item.to_owned())).collect();
+        }
+        (!text.is_empty()).then_some(content)
     }
 
     fn changed(original: &str) -> Past {
@@ -200,6 +258,7 @@ mod tests {
             own: own.as_ref(),
             theirs: theirs.as_ref(),
             is_hold,
+            is_copied: !matches!(past, Past::Changed(None)),
             now_unix_ms: 1_000,
             is_other_server: true,
             request,
@@ -232,6 +291,25 @@ mod tests {
     }
 
     #[test]
+    fn an_option_confirms_only_its_own_loss() {
+        let new_redis = HandBackRequest { new_redis: true, ..HandBackRequest::default() };
+        let confirmed = HandBackRequest { new_redis: true, overwrite: true, ..HandBackRequest::default() };
+        let successor = HandBackRequest {
+            new_redis: true,
+            missing: Some(MissingKeys::Drop),
+            ..HandBackRequest::default()
+        };
+        for (own, theirs) in [("10", "3"), ("a@9000", "b@9000"), ("unpaid", "paid")] {
+            assert_eq!(decide(unchanged(own), own, theirs, &new_redis), Refuse(Obstacle::DiffersAtNewServer));
+            assert_eq!(decide(unchanged(own), own, theirs, &confirmed), Replace);
+            assert_eq!(decide(Past::NotTakenOver, own, theirs, &confirmed), Replace);
+            assert_ne!(decide(unchanged(own), own, theirs, &successor), Replace);
+            assert_eq!(decide(unchanged(own), own, "", &successor), Leave);
+        }
+        assert_eq!(decide(changed("a"), "b", "", &successor), Refuse(Obstacle::ChangedAndMissing));
+    }
+
+    #[test]
     fn holds_and_counters_are_merged_and_other_differences_are_refused() {
         let unknown = Past::Unknown { is_stray: false };
         for (past, own, theirs, expected) in [
@@ -245,9 +323,22 @@ mod tests {
             (changed(""), "a@5000", "paid", Refuse(Obstacle::ChangedInBoth)),
             (changed("unpaid"), "sent", "paid", Refuse(Obstacle::ChangedInBoth)),
             (changed("unpaid"), "", "paid", Refuse(Obstacle::ChangedInBoth)),
-            (changed("unpaid"), "sent", "", Refuse(Obstacle::Missing)),
+            (changed("unpaid"), "sent", "", Refuse(Obstacle::ChangedAndMissing)),
             (unchanged("7"), "7", "", Refuse(Obstacle::Missing)),
-            (unchanged("7"), "7", "5", Refuse(Obstacle::CounterFell)),
+            (unchanged("7"), "7", "5", Refuse(Obstacle::MayBeStale)),
+            (unchanged("41@9000"), "41@9000", "10@9000", Refuse(Obstacle::MayBeStale)),
+            (unchanged("a=41"), "a=41", "a=10", Refuse(Obstacle::MayBeStale)),
+            (unchanged("a=41"), "a=41", "a=42", Leave),
+            (unchanged("a@9000"), "a@9000", "b@9000", Refuse(Obstacle::MayBeStale)),
+            (unchanged("a@9000"), "a@9000", "a@5000", Refuse(Obstacle::MayBeStale)),
+            (changed("a=1@500"), "a=1,b=1@9000", "a=1,c=1@9000", Refuse(Obstacle::ChangedInBoth)),
+            (changed("a=1@5000"), "a=1@9000", "a=2@9000", Leave),
+            (changed("a@5000"), "a@9000", "b@9000", Refuse(Obstacle::ChangedInBoth)),
+            (changed("a@500"), "a@9000", "b@9000", Replace),
+            (changed("5@500"), "5@9000", "7@9000", Refuse(Obstacle::ChangedInBoth)),
+            (changed(""), "1111@9000", "2222@9000", Replace),
+            (changed("unpaid"), "unpaid", "paid", Leave),
+            (Past::NotTakenOver, "7", "7", Leave),
             (unchanged("a@9000"), "a@9000", "", Refuse(Obstacle::Missing)),
             (unchanged("a@500"), "a@9000", "", Leave),
             (Past::NotTakenOver, "7", "5", Refuse(Obstacle::NotTakenOver)),
@@ -255,7 +346,9 @@ mod tests {
             (unknown, "unpaid", "paid", Refuse(Obstacle::WouldOverwrite)),
             (unknown, "5", "7", Refuse(Obstacle::WouldOverwrite)),
             (unknown, "", "paid", Refuse(Obstacle::WouldDelete)),
-            (unknown, "unpaid", "", Refuse(Obstacle::Missing)),
+            (unknown, "unpaid", "", Refuse(Obstacle::ChangedAndMissing)),
+            (unknown, "7", "", Refuse(Obstacle::ChangedAndMissing)),
+            (unknown, "a@9000", "", Refuse(Obstacle::ChangedAndMissing)),
             (Past::Unknown { is_stray: true }, "5", "7", Leave),
         ] {
             assert_eq!(

@@ -14,6 +14,8 @@ use crate::redis::upstream::server::{
 
 /// A refusal names so many keys for each obstacle.
 const NAMED_MAX: usize = 20;
+/// The owner of the takes that a take-over makes.
+const COPIED_OWNER: &str = "redis@upstream";
 
 /// What is known about the keys before the upstream's are read.
 pub(super) struct Comparison {
@@ -63,7 +65,11 @@ impl Comparison {
         let mut plan = Plan::default();
         while !keys.is_empty() {
             let unread = keys;
-            let found = BTreeMap::from_iter(link.read_next(&mut keys).await?);
+            let read = link.read_next(&mut keys).await;
+            let found = match read {
+                Ok(found) => BTreeMap::from_iter(found),
+                Err(fault) => return Err(name_forbidden_key(link, unread, fault).await),
+            };
             let now_unix_ms = link.unix_ms().await?;
             for remote in &unread[..unread.len() - keys.len()] {
                 // The cluster has not changed a key that it cannot have.
@@ -76,6 +82,10 @@ impl Comparison {
                     theirs: found.get(remote),
                     is_hold: self.draft.taker(&key).is_some()
                         && own.as_ref().is_some_and(|own| own.ttl_ms.is_some()),
+                    is_copied: self
+                        .draft
+                        .taker(&key)
+                        .is_some_and(|(owner, ..)| owner.as_str() == COPIED_OWNER),
                     now_unix_ms,
                     is_other_server,
                     request,
@@ -128,6 +138,31 @@ impl Plan {
     }
 }
 
+/// Redis' `NOPERM` does not always say which key of a script it means.
+async fn name_forbidden_key(link: &mut Link, keys: &[RemoteKey], fault: Fault) -> Fault {
+    if !is_forbidden(&fault) {
+        return fault;
+    }
+    for key in keys {
+        let mut one = std::slice::from_ref(key);
+        match link.read_next(&mut one).await {
+            Ok(_) => {}
+            Err(refusal) if is_forbidden(&refusal) => {
+                return Fault::Unusable(format!(
+                    "{refusal}. The hand-back needs the key {}. Allow it to the nodes' user with ACL SETUSER, or give that user ~*",
+                    list(std::slice::from_ref(key))
+                ));
+            }
+            Err(other) => return other,
+        }
+    }
+    fault
+}
+
+fn is_forbidden(fault: &Fault) -> bool {
+    matches!(fault, Fault::Refused { line, .. } if line.starts_with("NOPERM"))
+}
+
 fn describe(obstacle: Obstacle, keys: &str) -> String {
     match obstacle {
         Obstacle::ChangedInBoth => format!(
@@ -135,15 +170,27 @@ fn describe(obstacle: Obstacle, keys: &str) -> String {
              delete it in both"
         ),
         Obstacle::NotTakenOver => {
-            format!("both stores have keys that were not taken over: {keys}. Delete them in one of the two")
+            format!(
+                "both stores have keys that were not taken over: {keys}. Delete them in one of the two. If they \
+             all belong to locks, you can add --overwrite instead"
+            )
         }
         Obstacle::Missing => format!(
             "the old Redis lacks keys that the cluster has: {keys}. If Redis has lost or evicted them, add \
              `--missing write`. If programs have deleted them, add `--missing drop`"
         ),
-        Obstacle::CounterFell => format!(
-            "the old Redis has restarted or failed over, and these counters are lower there than at the take-over: {keys}. \
-             If it has lost writes, SET them there to the cluster's value. Otherwise DEL them at the port"
+        Obstacle::ChangedAndMissing => format!(
+            "the old Redis lacks keys that the cluster has and may have changed: {keys}. DEL at the port each key that a \
+             program has deleted at Redis, and add `--missing write` for the others"
+        ),
+        Obstacle::MayBeStale => format!(
+            "the old Redis has restarted or failed over, and these keys have a lower number, another holder or a shorter TTL \
+             there than at the take-over: {keys}. If it has lost writes, give them there the cluster's value and TTL. \
+             Otherwise give them at the port the value and TTL that they have at Redis"
+        ),
+        Obstacle::DiffersAtNewServer => format!(
+            "the new Redis has other values for these keys: {keys}. If it has the data of the former one, as after a \
+             failover, add `--missing drop`. If its values may be lost, add --overwrite"
         ),
         Obstacle::WouldOverwrite => format!(
             "these keys would be overwritten at Redis, and no record shows which store has changed them: {keys}. If they \

@@ -12,7 +12,7 @@ use holdfast_replica::requests::Consistency;
 use tokio::time::Instant;
 
 use super::advice::notes;
-use super::checks::{held_over_http, unmatched, unsupported, written_directly};
+use super::checks::{held_over_http, other_databases, unmatched, unsupported, written_directly};
 use super::import::{Import, Part, cannot_move};
 use super::pause::{Pause, Progress, already, detached, interrupted, refusal, refuse_any, switched};
 use crate::error::ServiceResult;
@@ -104,8 +104,11 @@ impl TakeOver {
     async fn check_traffic(&self) -> ServiceResult<()> {
         // In this order, a note that is committed meanwhile is in one of the two.
         let reports = self.upstream.reports(&self.silent).await;
-        let traffic = reports.complete(self.upstream.read_state().await?.traffic);
-        refuse_any(unsupported(&traffic).into_iter().chain(unmatched(&traffic, &self.watcher.patterns)))
+        let state = self.upstream.read_state().await?;
+        let patterns = &self.watcher.patterns;
+        let databases = other_databases(&state.extras.reach.databases, patterns);
+        let traffic = reports.complete(state.traffic);
+        refuse_any(unsupported(&traffic).into_iter().chain(unmatched(&traffic, patterns)).chain(databases))
     }
 
     /// Copies the keys to a draft. Returns the result of a dry run.
