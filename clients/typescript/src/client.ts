@@ -172,9 +172,9 @@ export class Client implements AsyncDisposable {
   /** Yields the events of the locks with this prefix, in order and across failovers. */
   watch(prefix = "", options: WatchOptions = {}): AsyncGenerator<LockEvent | ResetEvent, void, undefined> {
     checkKeys(options, ["since", "exact", "signal"]);
-    const { cluster, closed } = this[REGISTRY]();
+    const registry = this[REGISTRY]();
     const filter = options.exact ? { name: checkName(prefix) } : { prefix: prefix === "" ? "" : checkName(prefix) };
-    return watch(cluster, filter, options.since, [options.signal, closed]);
+    return registry.follow(watch(registry.cluster, filter, options.since, [options.signal, registry.closed]));
   }
 
   /** The holders and the queue of a lock. */

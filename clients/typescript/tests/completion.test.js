@@ -1,6 +1,7 @@
 // Which jobs complete their run when they are told to stop.
 
 import assert from "node:assert/strict";
+import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
 import { connect, HOUR, startCluster, unique } from "./support.js";
 
@@ -19,6 +20,7 @@ const jobs = {
   "catches the error of check": { after: catchCheck, isRepeated: true },
   "asks its session": { after: ({ session }) => session.isHeld, isRepeated: true },
   "is refused an inner lock": { after: ({ locks }) => assert.rejects(locks.lock(unique())), isRepeated: true },
+  "is refused a watch": { after: ({ locks }) => assert.rejects(locks.watch(unique()).next()), isRepeated: true },
   "never asks for a forwarded signal": { isForwarded: true },
   "sees a forwarded signal": { isForwarded: true, after: catchCheck, isRepeated: true },
   "is done in spite of a forwarded signal": { isForwarded: true, before: listen, after: complete },
@@ -54,6 +56,41 @@ test("a job", async (t) => {
     const job = locks.once(name, { everyMs: HOUR }, (_, signal) => locks.close().then(() => signal.aborted));
     await assert.rejects(locks.lead(unique(), {}, ({ signal }) => job(signal)));
     assert.equal(await runsAgain(name), true);
+  });
+
+  await t.test("whose watch the close ends is repeated", async (t) => {
+    const name = unique();
+    const locks = connect(t, { endpoints });
+    const watched = await other.lock(unique());
+    const events = locks.watch(watched.name, { since: (await other.get(watched.name)).seq });
+    await watched.release();
+    await events.next();
+    const job = locks.once(name, { everyMs: HOUR }, () => Promise.all([assert.rejects(events.next()), locks.close()]));
+    await assert.rejects(job(), { reason: "closed" });
+    assert.equal(await runsAgain(name), true);
+  });
+
+  await t.test("is completed if the close ends only the watch of another task", async (t) => {
+    const name = unique();
+    const locks = connect(t, { endpoints });
+    const ended = assert.rejects(locks.watch(unique()).next());
+    const job = locks.once(name, { everyMs: HOUR }, () => Promise.all([ended, locks.close()]));
+    await assert.rejects(job(), { reason: "closed" });
+    assert.equal(await runsAgain(name), undefined);
+  });
+
+  await t.test("that outlasts the wait of the close, but not its lease, is completed", async (t) => {
+    const name = unique();
+    const locks = connect(t, { endpoints });
+    const steps = new EventEmitter();
+    const closed = once(steps, "begun").then(() => locks.close({ timeoutMs: 0 }));
+    const job = locks.once(name, { everyMs: HOUR, ttlMs: HOUR }, async () => {
+      steps.emit("begun");
+      await closed;
+    });
+    await assert.rejects(job(), { reason: "closed" });
+    assert.match(String(locks.warnings), /work still runs/);
+    assert.equal(await runsAgain(name), undefined);
   });
 
   await t.test("that returns a generator warns", async (t) => {

@@ -46,6 +46,16 @@ export class Registry {
     }
   }
 
+  /** Passes on a stream that `close` ends, and so may tell its reader of the close. */
+  async *follow<T>(stream: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+    try {
+      yield* stream;
+    } catch (error) {
+      if (this.closed.aborted) noteAnswer();
+      throw error;
+    }
+  }
+
   async acquire(wanted: Target, options: HoldOptions): Promise<Lease> {
     const { cluster } = this;
     const session = options.session && leaseOf(options.session);
