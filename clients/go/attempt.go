@@ -64,7 +64,7 @@ func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
 	if a.inDoubt && s.kind != session {
 		awaitBriefly(l.startRelease(abandoned))
 	}
-	return nil, a.explain(ctx, result.err)
+	return nil, c.tell(a.explain(ctx, result.err))
 }
 
 func (a *attempt) run(ctx context.Context) granted {

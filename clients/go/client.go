@@ -52,7 +52,7 @@ func New(options ...ClientOption) (*Client, error) {
 		now: s.clock, timeout: s.timeout, longPoll: s.longPoll, logger: s.logger,
 		limits:     newLimits(descriptorLimit()),
 		label:      s.label(),
-		goroutines: goroutines{holds: map[goroutineKey][]*lease{}, workDepth: map[string]int{}},
+		goroutines: goroutines{holds: map[goroutineKey][]*lease{}, workDepth: map[string]int{}, sawClose: map[string]bool{}},
 		closed:     make(chan struct{}),
 		enclosing:  enclosingHolds(s.getenv("HOLDFAST_HOLDS")),
 		leases:     map[*lease]struct{}{},
@@ -81,7 +81,7 @@ func (c *Client) RenewAll(ctx context.Context) error {
 			}
 		}
 	}
-	return errors.Join(failures...)
+	return c.tell(errors.Join(failures...))
 }
 
 // enter begins a user's call. Close ends the returned context, and waits for leave.

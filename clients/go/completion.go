@@ -1,6 +1,9 @@
 package holdfast
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // completesByReturn reports whether work that has returned nil has completed its run. If it can have seen the signal to
 // stop, it may have done only half, and a repeated run is better than a lost one. ctx is that of the work's caller.
@@ -8,7 +11,9 @@ func (l *lease) completesByReturn(ctx context.Context) bool {
 	if l.isReleasing.Load() || !l.completesRun(completed) {
 		return true // The release decides.
 	}
-	if wasSignalled := l.client.closing.Load() || ctx.Err() != nil; !wasSignalled || !l.isWatched() {
+	wasSignalled := l.client.closing.Load() || ctx.Err() != nil
+	mayKnow := wasSignalled && (l.isWatched() || l.client.goroutines.knowsOfClose())
+	if !mayKnow {
 		return true
 	}
 	l.client.warn("the job returned after it was told to stop, so its run is not completed and will be repeated. "+
@@ -25,6 +30,18 @@ func (l *lease) isWatched() bool {
 func (l *lease) tell(err error) error {
 	if err != nil {
 		l.canSeeSignal.Store(true)
+	}
+	return l.client.tell(err)
+}
+
+// tell returns the error of a call. If that reports the close, the work on this goroutine knows of it, whichever context
+// the call had.
+func (c *Client) tell(err error) error {
+	if err == nil {
+		return nil
+	}
+	if lost := (*LostError)(nil); errors.Is(err, ErrClosed) || errors.As(err, &lost) && lost.Reason == LostClosed {
+		c.goroutines.noteClose()
 	}
 	return err
 }

@@ -89,7 +89,7 @@ func (l *Leadership) send(ctx context.Context, action, field string, value any) 
 	defer leave()
 	req := request{namedPath("elections", l.Name(), action), map[string]any{"token": l.lease.token, field: value}, forOther}
 	result := call(ctx, c.retries(), req, func(answer *Grant) bool { return answer.Fence == l.Fence() })
-	return l.lease.loseIfRefused(result.err)
+	return c.tell(l.lease.loseIfRefused(result.err))
 }
 
 // Leader returns the current leader of an election.

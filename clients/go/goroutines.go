@@ -10,11 +10,12 @@ import (
 )
 
 // goroutines remembers which goroutine took which hold, for callers that do not pass a hold's context on. It is a
-// guess, and only serves to find callers that would wait for themselves.
+// guess, and only serves to find callers that would wait for themselves. Which goroutine runs work is a fact.
 type goroutines struct {
 	mu        sync.Mutex // Also guards lease.taker.
 	holds     map[goroutineKey][]*lease
-	workDepth map[string]int // How many calls of Do, Once and Lead each goroutine is in.
+	workDepth map[string]int  // How many calls of Do, Once and Lead each goroutine is in.
+	sawClose  map[string]bool // Which of those goroutines got an error that reports the close.
 }
 
 // The key with the name "" has the holds that lend their owner.
@@ -94,6 +95,7 @@ func (g *goroutines) enterWork() (leave func()) {
 		defer g.mu.Unlock()
 		if g.workDepth[goroutine]--; g.workDepth[goroutine] == 0 {
 			delete(g.workDepth, goroutine)
+			delete(g.sawClose, goroutine)
 		}
 	}
 }
@@ -102,6 +104,21 @@ func (g *goroutines) isInsideWork() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.workDepth[goroutineID()] > 0
+}
+
+func (g *goroutines) noteClose() {
+	goroutine := goroutineID()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.workDepth[goroutine] > 0 {
+		g.sawClose[goroutine] = true
+	}
+}
+
+func (g *goroutines) knowsOfClose() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.sawClose[goroutineID()]
 }
 
 func keysOf(l *lease) (keys []goroutineKey) {

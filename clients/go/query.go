@@ -64,5 +64,5 @@ func read[T any](ctx context.Context, c *Client, path string, usable func(*T) bo
 	ctx, leave := c.enter(ctx)
 	defer leave()
 	result := call(ctx, c.retries(), request{path: path}, usable)
-	return result.answer, result.err
+	return result.answer, c.tell(result.err)
 }

@@ -27,7 +27,7 @@ func (l *lease) release(ctx context.Context, mode releaseMode) error {
 		} else {
 			awaitBriefly(released)
 		}
-		return err
+		return l.client.tell(err)
 	}
 	select {
 	case <-released:

@@ -61,7 +61,7 @@ func (c *Client) Adopt(ctx context.Context, ticket string) (*Held, error) {
 	}
 	if err != nil {
 		_ = l.endWithoutRelease()
-		return nil, err
+		return nil, c.tell(err)
 	}
 	c.goroutines.remember(ctx, l)
 	return &Held{l}, nil

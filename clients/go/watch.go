@@ -75,7 +75,7 @@ func (c *Client) Watch(ctx context.Context, prefix string, options ...WatchOptio
 	w.ctx, w.close = endWith(ctx, c.calls)
 	if err := w.connect(); err != nil {
 		w.Close()
-		return nil, err
+		return nil, c.tell(err)
 	}
 	return w, nil
 }
@@ -84,7 +84,7 @@ func (c *Client) Watch(ctx context.Context, prefix string, options ...WatchOptio
 func (w *Watcher) Next() (Event, error) {
 	for pauses := w.client.retries(); ; {
 		if err := w.connect(); err != nil {
-			return Event{}, err
+			return Event{}, w.client.tell(err)
 		}
 		event, err := w.read()
 		if err == nil {
@@ -94,7 +94,7 @@ func (w *Watcher) Next() (Event, error) {
 		node := w.stream.node
 		w.stream, pauses.until = nil, forever
 		if err := pauses.after(w.ctx, node, &failure{error: err}); err != nil {
-			return Event{}, err
+			return Event{}, w.client.tell(err)
 		}
 	}
 }

@@ -62,3 +62,48 @@ func TestAJobThatCanHaveSeenTheSignalCompletesOnlyIfItSaysSo(t *testing.T) {
 		})
 	}
 }
+
+func TestAnErrorTellsAJobOfTheCloseWhicheverContextTheCallHad(t *testing.T) {
+	t.Parallel()
+	for _, call := range []string{"Get", "Lock", "Adopt", "Watch", "Next", "Err", "Release", "another goroutine's Get"} {
+		t.Run(call, func(t *testing.T) {
+			s := newScene(t, connect(t), connect(t))
+			watcher := must(s.locks.Watch(s.ctx, s.name+"/quiet"))
+			defer watcher.Close()
+			unrelated := must(s.locks.Lock(s.ctx, s.name+"/unrelated"))
+			ticket := must(must(s.others.Lock(s.ctx, s.name+"/passed")).Export())
+			isRepeated := true
+			_, _ = s.locks.Once(s.ctx, s.name, time.Hour, func(context.Context, *holdfast.Held) error {
+				ok(t, s.locks.Shutdown(s.ctx))
+				var err error
+				switch call {
+				case "Get":
+					_, err = s.locks.Get(s.ctx, s.name)
+				case "Lock":
+					_, err = s.locks.Lock(s.ctx, s.name+"/inner")
+				case "Adopt":
+					_, err = s.locks.Adopt(s.ctx, ticket)
+				case "Watch":
+					_, err = s.locks.Watch(s.ctx, s.name)
+				case "Next":
+					_, err = watcher.Next()
+				case "Err":
+					err = unrelated.Err()
+				case "Release":
+					err = unrelated.Release(s.ctx)
+				default:
+					result := make(chan error)
+					go func() {
+						_, err := s.locks.Get(s.ctx, s.name)
+						result <- err
+					}()
+					err, isRepeated = <-result, false
+				}
+				same(t, err != nil, true)
+				return nil
+			})
+			again := func(context.Context, *holdfast.Held) error { return nil }
+			same(t, must(s.others.Once(s.ctx, s.name, time.Hour, again, holdfast.Wait(patience))), isRepeated)
+		})
+	}
+}
