@@ -35,6 +35,7 @@ async fn a_small_disk_is_a_hint_and_a_full_one_fails_every_check() {
     assert_eq!((exit_status(&cluster, "--check"), exit_status(&cluster, "--ready")), (1, 1));
 
     fs::remove_file(ballast).unwrap();
+    cluster.ready().await;
     eventually(PATIENCE, "there is a hint", async || {
         cluster.status(1).await.filter(|view| view.0["hints"].to_string().contains("bytes are free"))
     })
