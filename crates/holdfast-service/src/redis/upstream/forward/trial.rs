@@ -180,7 +180,12 @@ impl<'a> Tried<'a> {
     fn try_command(&mut self, draft: &mut Draft, environment: &mut Environment) -> Result<(), Reply> {
         let reply = execute(draft, &self.request.args, environment);
         match self.request.command.name {
-            "flushdb" | "flushall" | "select" if reply.is_error() => return Err(reply),
+            "flushdb" | "flushall" if reply.is_error() => return Err(reply),
+            // It must fail in its place in a transaction, also at a Redis that has more databases.
+            "select" if reply.is_error() => {
+                let is_number = line_of(&reply).contains("DB index");
+                self.command[1] = if is_number { "-1" } else { "none" }.into();
+            }
             "dbsize" if !(environment.rights)(Access::ListAll, b"") => {
                 return Err(Reply::failure(
                     ErrorKind::NoPerm,
