@@ -36,7 +36,12 @@ async fn forwarded_commands_get_the_answers_of_redis() {
         let Some(old) = RealRedis::start().await else { return };
         let cluster = old.behind_a_node().start().await;
         ask_until_served(&mut cluster.node(1).redis().await, "GET ready").await;
-        let compare = |comparison: &mut Comparison| (80..85).for_each(|seed| comparison.play(seed));
+        let compare = |comparison: &mut Comparison| {
+            comparison.queues_unknown_commands = true;
+            for seed in 80..85 {
+                comparison.play(seed);
+            }
+        };
         compare_with_redis([cluster.node(1).redis_addr(); 3], protocol, compare).await;
     }
 }

@@ -22,6 +22,8 @@ pub(super) struct Comparison {
     theirs: [Connection; 3],
     /// What was sent since the keys were empty, for the message of a failure.
     history: String,
+    /// A port that forwards queues a command that it does not know, because its Redis may. `EXEC` refuses it.
+    pub(super) queues_unknown_commands: bool,
 }
 
 fn words(text: &str) -> Vec<String> {
@@ -33,7 +35,7 @@ impl Comparison {
         for connection in ours.iter_mut().chain(&mut theirs) {
             connection.pipeline(&[words(&format!("HELLO {protocol}"))]);
         }
-        Self { ours, theirs, history: String::new() }
+        Self { ours, theirs, history: String::new(), queues_unknown_commands: false }
     }
 
     pub(super) fn run_probes(&mut self) {
@@ -86,6 +88,9 @@ impl Comparison {
         if generator.random.random_ratio(1, 5) {
             let extra = generator.pick(&["MULTI", "WATCH key", "UNWATCH", "DISCARD", "EXEC"]);
             commands.push(generator.fill(extra));
+        }
+        if self.queues_unknown_commands {
+            commands.retain(|command| !command[0].ends_with("NOT"));
         }
         commands.push(words("EXEC"));
         self.compare(client, &commands);
