@@ -117,10 +117,7 @@ function options({ axis, format, series }) {
       },
       { ...style, ...axis, size: 50, space: 26 },
     ],
-    series: [
-      { label: 'Time', value: (_, ms) => (ms === null ? '' : clockTime(ms)) },
-      ...series.map(toSeries),
-    ],
+    series: [{ label: 'Time', value: (_, ms) => (ms === null ? '' : clockTime(ms)) }, ...series.map(toSeries)],
   };
 }
 
