@@ -11,6 +11,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::planted::{Bug, planted};
 use openraft::ServerState;
 use openraft::rt::WatchReceiver;
 use openraft_rt::Select2;
@@ -102,7 +103,7 @@ impl<R: Runtime> Elections<R> {
             _ if !left.is_zero() && !is_only_voter => return left,
             Some(followed) => self.campaign(followed, ballot).await,
             // A candidate votes for itself. The only voter has nobody to get lost entries from.
-            None if self.bootstrap.may_vote() || is_only_voter => {
+            None if self.bootstrap.may_vote() || is_only_voter || planted(Bug::OlderCopyLetIn) => {
                 // After a restart, openraft grants the last leader a whole lease.
                 self.consensus.end_lease(ballot.vote).await;
                 self.request_pre_votes().await;
