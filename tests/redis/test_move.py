@@ -143,12 +143,15 @@ def test_a_forgotten_instance_is_found_and_keeps_its_fences_in_a_hand_back(move,
     old.set("lock:expiring", "token", px=2000)
     move.take_over()
     old.delete("lock:1")
-    old.expire("lock:2", 600)
     eventually("the expiry", lambda: old.incr("cache:hits") and not old.exists("lock:expiring"))
     assert move.status()["problems"] == []
 
     eventually("the warning", lambda: old.incr("lock:fence") and move.status()["problems"])
     assert 'last to "lock:fence":' in move.status()["problems"][0]
+    # The watch has read all keys by now, so it can tell a shorter TTL from a renewal.
+    old.pipeline().expire("lock:2", 600).incr("lock:other").execute()
+    move.wait_for_problem('"lock:other"')
+    assert '"lock:2"' not in move.status()["problems"][0]
     leader = move.leader_index()
     assert move.metric(leader, "holdfast_redis_upstream_stray_writes_total") > 0
     assert move.metric(leader, 'holdfast_warning{about="redis_stray_writes"}') == 1
