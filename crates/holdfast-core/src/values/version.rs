@@ -23,7 +23,7 @@ impl ClusterVersion {
     pub const THIRD: Self = Self(3);
     /// Bounds the expiries of one entry. Adds corrections of the Unix time, the bytes of each caller's keys, and copies of keys.
     pub const FOURTH: Self = Self(4);
-    /// Adds the record of a take-over from Redis, and a history that is stored by the name of the lock.
+    /// Adds the record of a take-over from Redis, and one of how far back a node's history reaches.
     pub const FIFTH: Self = Self(5);
 }
 
