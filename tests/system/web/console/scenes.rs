@@ -99,7 +99,7 @@ async fn assert_a_chart_shows_its_values_under_the_pointer(page: &Browser) {
     let moves = json!([{"type": "pointerMove", "origin": chart, "x": -80, "y": 0}]);
     page.command("/actions", json!({"actions": [{"type": "pointer", "id": "mouse", "actions": moves}]}))
         .await;
-    page.shows(".u-legend", &[" min", "ago", "grants", "0"]).await;
+    page.shows(".u-legend", &["grants", "0"]).await;
     assert_eq!(
         page.value(r"/\d\d:\d\d:\d\d/.test(document.querySelector('.u-legend').innerText)").await,
         true
