@@ -81,7 +81,7 @@ public final class HttpTransport implements Transport {
         HttpRequest message = message(endpoint, request);
         // A proxy resolves the name itself.
         var untried = new ArrayDeque<>(
-                pools.hasProxy() ? List.of(Route.BY_NAME) : routesTo(endpoint).resolve());
+                pools.hasProxy() ? List.of(Route.BY_NAME) : routesTo(endpoint).resolve(request.lane()));
         while (true) {
             Route route = untried.remove();
             Pool pool = pools.retain(request.lane(), route, tls == null ? null : tls.get());
@@ -100,7 +100,7 @@ public final class HttpTransport implements Transport {
     }
 
     private Routes routesTo(Endpoint endpoint) {
-        return routes.computeIfAbsent(endpoint, Routes::new);
+        return routes.computeIfAbsent(endpoint, it -> new Routes(it, pools::retire));
     }
 
     private HttpRequest message(Endpoint endpoint, Request request) {

@@ -5,6 +5,7 @@ import java.net.http.HttpClient;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.BiPredicate;
 import java.util.function.Consumer;
 import javax.net.ssl.SSLContext;
 import org.jspecify.annotations.Nullable;
@@ -49,13 +50,13 @@ final class Pools {
     }
 
     /** Retires the lane's pools that may have had idle connections at that time. */
-    synchronized void retire(Lane lane, long nanoTime) {
-        Map.copyOf(pools).forEach((key, pool) -> {
-            if (key.equals(new Key(lane, key.route())) && pool.mayHaveConnectionsFrom(nanoTime)) {
-                pools.remove(key);
-                pool.release();
-            }
-        });
+    void retire(Lane lane, long nanoTime) {
+        retireIf((key, pool) -> key.equals(new Key(lane, key.route())) && pool.mayHaveConnectionsFrom(nanoTime));
+    }
+
+    /** Retires the pools of a route that is no longer used. Each has a thread. */
+    void retire(Route route) {
+        retireIf((key, pool) -> key.route().equals(route));
     }
 
     synchronized void close() {
@@ -64,8 +65,16 @@ final class Pools {
     }
 
     private void retireAll() {
-        pools.values().forEach(Pool::release);
-        pools.clear();
+        retireIf((key, pool) -> true);
+    }
+
+    private synchronized void retireIf(BiPredicate<Key, Pool> isRetired) {
+        Map.copyOf(pools).forEach((key, pool) -> {
+            if (isRetired.test(key, pool)) {
+                pools.remove(key);
+                pool.release();
+            }
+        });
     }
 
     private HttpClient byName() {

@@ -24,8 +24,8 @@ interface Route {
     }
 
     /**
-     * The way to a further address. Without TLS, the address is set as the proxy, which keeps the Host header. With TLS
-     * it goes into the URL, and the handshake still uses the name.
+     * The way to one address. Without TLS, the address is set as the proxy, which keeps the Host header. With TLS it
+     * goes into the URL, and the handshake still uses the name.
      */
     record ByAddress(URI endpoint, InetAddress address) implements Route {
         @Override
