@@ -221,11 +221,13 @@ public class Hold implements AutoCloseable {
         return "Hold of the " + lease.target() + " with fence " + fence();
     }
 
-    /** Closes the hold after its work has returned. Work that knows of a closing client may have stopped halfway. */
+    /** Closes the hold after its work has returned. Work that was told to stop may have done only half. */
     void closeAfterReturn() {
-        if (!isClosed() && lease.options().isOnce() && lease.leases().callerMayKnowOfClose()) {
+        boolean wasToldToStop =
+                Thread.currentThread().isInterrupted() || lease.leases().callerMayKnowOfClose();
+        if (!isClosed() && lease.options().isOnce() && wasToldToStop) {
             lease.leases()
-                    .warn("The job of the " + lease.target() + " returned after the closing client told it to stop, "
+                    .warn("The job of the " + lease.target() + " returned after it was interrupted or told to stop, "
                             + "so its run does not count. If all its work is done, let it call Hold.complete().");
             close();
         } else {

@@ -118,7 +118,8 @@ public final class Holdfast implements AutoCloseable {
      * Runs a job unless it is running or already done. A run that throws does not count. With
      * {@link LockOptions#maxWait}, the call waits for another machine's run, and takes over if that fails.
      *
-     * <p>A job that can have seen the stop signal of a closing client counts only if it calls {@link Hold#complete}.
+     * <p>A job that can have seen the stop signal of a closing client, or whose thread is interrupted when it returns,
+     * counts only if it calls {@link Hold#complete}.
      *
      * @param options must have {@link LockOptions#oncePer} or {@link LockOptions#strictlyOncePer}
      * @return whether this call ran the job

@@ -278,6 +278,20 @@ abstract class Contract {
         assertThat(others.runOnce(name, ofHours(1), Hold::check)).isTrue();
     }
 
+    @ParameterizedTest
+    @CsvSource({"false", "true"})
+    void aJobThatReturnsInterruptedCountsOnlyIfItSaysSo(boolean saysDone) throws Exception {
+        locks.runOnce(name, ofHours(1), held -> {
+            Thread.currentThread().interrupt(); // As by an executor's shutdownNow.
+            if (saysDone) {
+                held.complete();
+            }
+        });
+        assertThat(Thread.interrupted()).isTrue();
+        assertThat(isHeld()).isFalse();
+        assertThat(others.runOnce(name, ofHours(1), Hold::check)).isNotEqualTo(saysDone);
+    }
+
     @Test
     void aJobIsRepeatedIfTheCloseEndsItsWatch() throws Exception {
         locks.runOnce(name, ofHours(1), held -> {
