@@ -50,7 +50,7 @@ pub(crate) struct ServeArgs {
     /// Replicate all data, but never vote
     #[arg(long, env = "HOLDFAST_LEARNER", value_parser = FalseyValueParser::new())]
     pub(crate) learner: bool,
-    /// The leader hands over to a healthy voter with a higher number; it may be negative [default: 0]
+    /// The leader transfers leadership to a healthy voter with a higher number; it may be negative [default: 0]
     #[arg(long, env = "HOLDFAST_LEADER_PRIORITY", value_name = "N", allow_negative_numbers = true)]
     pub(crate) leader_priority: Option<i32>,
     /// The time between a leader's heartbeats, 10ms to 10s [default: 60ms]
