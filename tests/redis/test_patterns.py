@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import uuid
 from functools import partial
 
 import pytest
@@ -27,6 +28,16 @@ def redisson(variant):
 
 def dotnet(kind):
     return partial(kind, connect=DOTNET_RESP2)
+
+
+def holdfast(cluster, *arguments):
+    command = [os.environ["HOLDFAST_BINARY"], *arguments, "--endpoints", cluster.urls[0]]
+    return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout
+
+
+def force_release(cluster, key):
+    fence = cluster.nodes[0].ask("HOLDFAST.FENCE", key)
+    holdfast(cluster, "force-release", key, f"--fence={fence}", "--reason=leaked")
 
 
 @pytest.mark.parametrize("variant", ["lock", "write", "fair"])
@@ -184,15 +195,31 @@ def test_the_old_password_may_stay_in_the_url_of_an_open_cluster(nodes, name, pr
 )
 def test_a_subscribed_waiter_is_counted_and_woken_by_a_forced_release(cluster, client, name, threads, library, suffix):
     key = name + suffix
-
-    def holdfast(*arguments):
-        command = [os.environ["HOLDFAST_BINARY"], *arguments, key, "--endpoints", cluster.urls[0]]
-        return subprocess.run(command, stdout=subprocess.PIPE, text=True).stdout
-
     holder, waiter = client(partial(Java, library), 0), client(partial(Java, library), 1)
     assert holder.take()
     granted = threads.submit(waiter.wait)
-    eventually("the waiter", lambda: "subscribed" in holdfast("why", "--json"))
-    fence = cluster.nodes[0].ask("HOLDFAST.FENCE", key)
-    holdfast("force-release", f"--fence={fence}", "--reason=leaked")
+    eventually("the waiter", lambda: "subscribed" in holdfast(cluster, "why", key, "--json"))
+    force_release(cluster, key)
     assert granted.result(PATIENCE_S)
+
+
+@pytest.mark.holdfast_only
+@pytest.mark.parametrize(("subscribe", "suffix"), [("subscribe", "-channel"), ("psubscribe", "-channel:*")])
+def test_a_forced_release_sends_nothing_to_a_channel_that_is_only_named_like_springs(
+    cluster, name, keep, subscribe, suffix
+):
+    key = f"{name}:42"
+    program = keep(redis.Redis(*cluster.nodes[1], decode_responses=True))
+    listener, waiter = keep(program.pubsub()), keep(program.pubsub())
+    getattr(listener, subscribe)(name + suffix)
+    waiter.subscribe(f"redisson_lock__channel:{{{key}}}")
+    assert listener.get_message(timeout=PATIENCE_S)["type"] == subscribe
+    assert waiter.get_message(timeout=PATIENCE_S)["type"] == "subscribe"
+    assert program.set(key, str(uuid.uuid4()), nx=True)
+    assert not program.set(key, str(uuid.uuid4()), nx=True)
+    assert not program.eval("return redis.call('SET', KEYS[1], ARGV[1], 'NX')", 1, key, str(uuid.uuid4()), 60_000)
+    force_release(cluster, key)
+    # This shows that the node has handled the forced release.
+    assert waiter.get_message(timeout=PATIENCE_S)["data"] == "0"
+    program.publish(name + suffix, "published")
+    assert listener.get_message(timeout=PATIENCE_S)["data"] == "published"

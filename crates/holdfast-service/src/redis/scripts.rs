@@ -2,3 +2,4 @@
 
 pub(super) mod cache;
 mod commands;
+mod spring;

@@ -6,11 +6,17 @@ use bytes::Bytes;
 use holdfast_lua::{Script, sha1_hex};
 use parking_lot::{Mutex, MutexGuard};
 
+use super::spring::{SpringKeys, is_take_of_spring};
+
 /// How many scripts a node keeps. The one that was unused for longest makes room.
 const SCRIPTS_MAX: usize = 1_000;
 
 #[derive(Debug, Default)]
-pub(crate) struct ScriptCache(Mutex<Table>);
+pub(crate) struct ScriptCache {
+    table: Mutex<Table>,
+    /// What Spring's script was called for. It outlasts `SCRIPT FLUSH`.
+    pub(crate) spring_keys: SpringKeys,
+}
 
 #[derive(Debug, Default)]
 struct Table {
@@ -31,6 +37,7 @@ pub(crate) struct CachedScript {
     pub(crate) script: Script,
     /// Whether the text has the words of a take. Only counters and warnings depend on this guess.
     pub(crate) may_take: bool,
+    pub(super) is_take_of_spring: bool,
 }
 
 impl Known {
@@ -59,7 +66,11 @@ impl ScriptCache {
     }
 
     pub(crate) fn add(&self, script: Script) -> CachedScript {
-        let cached = CachedScript { may_take: has_words_of_a_take(script.text()), script };
+        let cached = CachedScript {
+            may_take: has_words_of_a_take(script.text()),
+            is_take_of_spring: is_take_of_spring(script.text()),
+            script,
+        };
         self.insert(cached.script.sha(), Known::Compiled(cached.clone()));
         cached
     }
@@ -79,7 +90,7 @@ impl ScriptCache {
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock()
+        self.table.lock()
     }
 }
 

@@ -57,6 +57,9 @@ impl RedisService {
                 }
             },
         };
+        if cached.is_take_of_spring {
+            self.scripts.spring_keys.note_take(&eval);
+        }
         Ok((cached, eval))
     }
 

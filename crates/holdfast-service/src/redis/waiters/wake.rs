@@ -94,7 +94,9 @@ impl RedisService {
             if !forced.is_empty() {
                 clients.sleepers.wake(&forced);
                 for message in clients.registries.release_messages(&forced) {
-                    self.channels.deliver_release(message);
+                    if self.scripts.spring_keys.covers(&message.payload) {
+                        self.channels.deliver_release(message);
+                    }
                 }
             }
             clients.registries.review(&holds);

@@ -1,0 +1,94 @@
+//! The keys that Spring Integration's `RedisLockRegistry` tries to take at this node.
+//!
+//! Any program may name a channel as Spring does, such as `orders-channel`. Only Spring's script proves that a release of
+//! the lock `orders:42` is published there.
+
+use std::collections::VecDeque;
+
+use holdfast_core::keys::Key;
+use holdfast_lua::sha1_hex;
+use holdfast_redis::Eval;
+use parking_lot::Mutex;
+
+/// The hash of the script with which a registry takes a lock. Versions 5.5 to 7.2 differ only in white space, which it omits.
+const TAKE_SHA: &str = "24aee725b660b827665b6213618f943f232db593";
+/// The instance that was unused for longest makes room.
+const INSTANCES_MAX: usize = 1_024;
+const UUID_LEN: usize = 36;
+
+/// The instances of registries, the last used first.
+#[derive(Debug, Default)]
+pub(crate) struct SpringKeys(Mutex<VecDeque<Instance>>);
+
+#[derive(Debug)]
+struct Instance {
+    token: [u8; UUID_LEN],
+    /// What all its keys begin with. It includes the registry's name.
+    prefix: Vec<u8>,
+}
+
+impl SpringKeys {
+    /// Whether the key is among the names of a registry.
+    pub(crate) fn covers(&self, key: &[u8]) -> bool {
+        self.0.lock().iter().any(|instance| key.starts_with(&instance.prefix))
+    }
+
+    /// Notes a call of the script that [`is_take_of_spring`].
+    pub(super) fn note_take(&self, eval: &Eval) {
+        if let ([key], [token, ..]) = (&eval.keys[..], &eval.arguments[..])
+            && let Ok(token) = <[u8; UUID_LEN]>::try_from(&token[..])
+            && key.len() <= Key::LEN_MAX
+        {
+            self.add(token, key);
+        }
+    }
+
+    fn add(&self, token: [u8; UUID_LEN], key: &[u8]) {
+        let mut instances = self.0.lock();
+        let known = instances.iter().position(|instance| instance.token == token);
+        let known = known.and_then(|at| instances.remove(at));
+        let mut prefix = known.map_or_else(|| key.to_vec(), |instance| instance.prefix);
+        let shared = prefix.iter().zip(key).take_while(|(old, new)| old == new).count();
+        prefix.truncate(shared);
+        instances.truncate(INSTANCES_MAX - 1);
+        instances.push_front(Instance { token, prefix });
+    }
+}
+
+pub(super) fn is_take_of_spring(text: &[u8]) -> bool {
+    let mut text = text.to_vec();
+    text.retain(|byte| !byte.is_ascii_whitespace());
+    sha1_hex(&text) == TAKE_SHA
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn token(number: usize) -> [u8; UUID_LEN] {
+        format!("{number:036}").into_bytes().try_into().unwrap()
+    }
+
+    #[test]
+    fn a_registry_covers_all_its_keys_and_none_outside_its_name() {
+        let keys = SpringKeys::default();
+        keys.add(token(0), b"app:locks:report");
+        keys.add(token(0), b"app:locks:invoice");
+        keys.add(token(1), b"audit:job");
+        let names = ["app:locks:report", "app:locks:invoice", "audit:job", "app:orders:42", "archive:job"];
+        assert_eq!(names.map(|name| keys.covers(name.as_bytes())), [true, true, true, false, false]);
+    }
+
+    #[test]
+    fn the_instance_that_was_unused_for_longest_makes_room() {
+        let keys = SpringKeys::default();
+        let key = |number: usize| format!("{number}:job").into_bytes();
+        for number in (0..INSTANCES_MAX).chain([0, INSTANCES_MAX]) {
+            keys.add(token(number), &key(number));
+        }
+        assert_eq!(
+            [0, 1, 2, INSTANCES_MAX].map(|number| keys.covers(&key(number))),
+            [true, false, true, true]
+        );
+    }
+}
