@@ -6,7 +6,8 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from servers import PATIENCE_S, Address
 
-# Words of the scripts with which a switch reads and writes keys.
+# Words of the scripts with which a switch watches, reads and writes keys.
+WATCH = b"A collection counts by its length"
 READ = b"until the reply has about"
 WRITE = b"another hand-back has begun"
 # A node also reads these keys when it first reaches a Redis.

@@ -5,6 +5,7 @@ import signal
 import pytest
 import redis
 
+from gate import WATCH
 from moves import OLD_REDIS
 from servers import SingleRedis, eventually
 
@@ -80,3 +81,14 @@ def test_another_redis_does_not_say_that_a_key_is_absent(move, keep):
 def test_a_lock_in_another_database_stops_the_take_over(move):
     move.start().client(move.ports[0], db=1).set("lock:job", "token", nx=True, ex=600)
     assert "add --db 1" in move.refusal("--db=0", "--dry-run")
+
+
+def test_a_lock_that_is_taken_after_the_scan_moves_although_a_cache_is_flushed_then(move, threads):
+    old = move.behind_a_gate().start().client(move.old.address)
+    old.set("lock:early", "first")
+    with move.gate.stop_at(WATCH) as stop:
+        taken_over = threads.submit(move.take_over)
+        stop.wait()
+        old.pipeline(transaction=False).set("lock:late", "first").select(1).flushdb().execute()
+    taken_over.result()
+    assert not move.ports[0].ask("SET", "lock:late", "second", "NX")

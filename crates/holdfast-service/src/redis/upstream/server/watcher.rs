@@ -98,9 +98,12 @@ impl Watcher {
 
     /// Reads all keys for the first time. Returns the writes that were reported since the start.
     pub(crate) async fn first_look(&mut self) -> Result<Vec<Write>, Fault> {
-        let keys = self.link.scan(&self.patterns, self.keys_max).await?;
-        self.compare(keys).await?;
-        let Some(reports) = self.reports().await? else { return Ok(Vec::new()) };
+        self.look_at_all().await?;
+        if !self.is_tracking {
+            return Ok(Vec::new());
+        }
+        // The reports that a flush has voided may have named keys that the scan has missed.
+        let Some(reports) = self.reports().await? else { return self.look_at_all().await };
         // Their state before the scan is unknown. Those that exist have been written, and the others may have expired.
         self.known.retain(|key, _| !reports.contains_key(&key.name));
         self.gone.extend(reports.keys().cloned());
@@ -110,12 +113,10 @@ impl Watcher {
 
     /// The writes since the last look.
     pub(crate) async fn look(&mut self) -> Result<Vec<Write>, Fault> {
-        if let Some(reports) = self.reports().await? {
-            return self.look_at_reported(reports).await;
+        match self.reports().await? {
+            Some(reports) => self.look_at_reported(reports).await,
+            None => self.look_at_all().await,
         }
-        let mut keys = self.link.scan(&self.patterns, self.keys_max).await?;
-        keys.extend(self.known.keys().cloned());
-        self.compare(keys).await
     }
 
     /// All matching keys, in order. With tracking, this needs no scan through the other keys.
@@ -143,6 +144,12 @@ impl Watcher {
             }
         }
         Ok(Some(counts))
+    }
+
+    async fn look_at_all(&mut self) -> Result<Vec<Write>, Fault> {
+        let mut keys = self.link.scan(&self.patterns, self.keys_max).await?;
+        keys.extend(self.known.keys().cloned());
+        self.compare(keys).await
     }
 
     async fn look_at_reported(&mut self, mut reports: Counts) -> Result<Vec<Write>, Fault> {
