@@ -55,6 +55,7 @@ pub(super) enum Obstacle {
     ChangedAndMissing,
     MayBeStale,
     DiffersAtNewServer,
+    WouldLower,
     WouldOverwrite,
     WouldDelete,
 }
@@ -92,6 +93,8 @@ impl Case<'_> {
             Past::Changed(Some(_)) if theirs.ttl_ms.is_none() && theirs.count().is_none() => {
                 Decision::Refuse(Obstacle::ChangedInBoth)
             }
+            // A take-over refuses a type or a size that the cluster lacks, so a program has written this one later.
+            Past::Unknown { .. } if theirs.items.is_empty() => Decision::Leave,
             Past::Unknown { is_stray: false } => self.if_confirmed(Obstacle::WouldDelete),
             Past::Unchanged(_) | Past::Changed(_) | Past::NotTakenOver | Past::Unknown { is_stray: true } => {
                 Decision::Leave
@@ -123,6 +126,9 @@ impl Case<'_> {
                     Decision::Leave
                 }
                 Some(decision) if is_alike(own, theirs) => decision,
+                _ if own.count().is_some() && own.count() < theirs.count() => {
+                    self.if_confirmed(Obstacle::WouldLower)
+                }
                 _ => self.if_confirmed(Obstacle::WouldOverwrite),
             },
         }
@@ -230,13 +236,17 @@ mod tests {
 
     const STATES: [&str; 8] = ["", "paid", "unpaid", "5", "7", "a@500", "a@9000", "b@9000"];
 
-    /// A string or a hash such as `a=1,b=2`, with its deadline after an `@`.
+    /// A string or a hash such as `a=1,b=2`, with its deadline after an `@`. A `stream` has no items, as the upstream reads it.
     fn content(text: &str) -> Option<Content> {
         let (value, deadline) = text.split_once('@').unwrap_or((text, ""));
         let mut content = Content::of(&Value::String(value.into()), deadline.parse().ok(), 0);
         if value.contains('=') {
             content.kind = "hash".into();
             content.items = value.split(['=', ',']).map(|item| bytes::Bytes::from(item.to_owned())).collect();
+        }
+        if value == "stream" {
+            content.kind = "stream".into();
+            content.items.clear();
         }
         (!text.is_empty()).then_some(content)
     }
@@ -307,6 +317,7 @@ mod tests {
             assert_eq!(decide(unchanged(own), own, "", &successor), Leave);
         }
         assert_eq!(decide(changed("a"), "b", "", &successor), Refuse(Obstacle::ChangedAndMissing));
+        assert_eq!(decide(Past::Unknown { is_stray: false }, "", "stream", &confirmed), Leave);
     }
 
     #[test]
@@ -344,7 +355,8 @@ mod tests {
             (Past::NotTakenOver, "7", "5", Refuse(Obstacle::NotTakenOver)),
             (unknown, "paid", "paid", Leave),
             (unknown, "unpaid", "paid", Refuse(Obstacle::WouldOverwrite)),
-            (unknown, "5", "7", Refuse(Obstacle::WouldOverwrite)),
+            (unknown, "5", "7", Refuse(Obstacle::WouldLower)),
+            (unknown, "7", "5", Refuse(Obstacle::WouldOverwrite)),
             (unknown, "", "paid", Refuse(Obstacle::WouldDelete)),
             (unknown, "unpaid", "", Refuse(Obstacle::ChangedAndMissing)),
             (unknown, "7", "", Refuse(Obstacle::ChangedAndMissing)),

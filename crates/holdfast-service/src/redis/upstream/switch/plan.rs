@@ -6,6 +6,7 @@ use holdfast_api::upstream::HandBackRequest;
 use holdfast_core::keys::{Blob, Draft, Key};
 use holdfast_core::upstream::Originals;
 
+use super::advice::patterns_for;
 use super::groups::Groups;
 use super::merge::{Case, Decision, Obstacle, Past};
 use crate::redis::upstream::server::{
@@ -14,6 +15,8 @@ use crate::redis::upstream::server::{
 
 /// A refusal names so many keys for each obstacle.
 const NAMED_MAX: usize = 20;
+/// It has patterns for the other keys, if there are at most so many.
+const SUMMARISED_MAX: usize = 10_000;
 /// The owner of the takes that a take-over makes.
 const COPIED_OWNER: &str = "redis@upstream";
 
@@ -192,6 +195,10 @@ fn describe(obstacle: Obstacle, keys: &str) -> String {
             "the new Redis has other values for these keys: {keys}. If it has the data of the former one, as after a \
              failover, add `--missing drop`. If its values may be lost, add --overwrite"
         ),
+        Obstacle::WouldLower => format!(
+            "these numbers would fall at Redis, and no record shows which store has changed them: {keys}. SET each fence \
+             counter at the port to the number that it has at Redis. If the others may fall, add --overwrite"
+        ),
         Obstacle::WouldOverwrite => format!(
             "these keys would be overwritten at Redis, and no record shows which store has changed them: {keys}. If they \
              all belong to locks, add --overwrite"
@@ -203,11 +210,42 @@ fn describe(obstacle: Obstacle, keys: &str) -> String {
     }
 }
 
+/// Names the first of these sorted keys. Patterns for the others show one key of data among many of locks.
 pub(super) fn list(keys: &[RemoteKey]) -> String {
-    let name = |key: &RemoteKey| match key.db {
-        0 => format!("\"{}\"", printable(&key.name)),
-        db => format!("\"{}\" in database {db}", printable(&key.name)),
-    };
-    let named = Vec::from_iter(keys.iter().take(NAMED_MAX).map(name)).join(", ");
-    if keys.len() > NAMED_MAX { format!("{named} and more, {} in all", keys.len()) } else { named }
+    let (first, others) = keys.split_at(keys.len().min(NAMED_MAX));
+    let named = Vec::from_iter(first.iter().map(|key| quoted(key.db, &printable(&key.name)))).join(", ");
+    match others.len() {
+        0 => named,
+        count @ ..=SUMMARISED_MAX => format!("{named} and {count} more, which match {}", summary(others)),
+        count => format!("{named} and {count} more"),
+    }
+}
+
+fn summary(keys: &[RemoteKey]) -> String {
+    let mut patterns = Vec::new();
+    for of_db in keys.chunk_by(|a, b| a.db == b.db) {
+        let names = Vec::from_iter(of_db.iter().map(|key| Blob::new(&key.name)));
+        patterns.extend(patterns_for(&names).iter().map(|pattern| quoted(of_db[0].db, pattern)));
+    }
+    let rest = if patterns.len() > NAMED_MAX { " and other patterns" } else { "" };
+    patterns.truncate(NAMED_MAX);
+    patterns.join(", ") + rest
+}
+
+fn quoted(db: u32, name: &str) -> String {
+    if db == 0 { format!("\"{name}\"") } else { format!("\"{name}\" in database {db}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_list_hides_no_odd_key_behind_many_similar_ones() {
+        let fences = (100..600).map(|order| (0, format!("order:{order}:fence")));
+        let keys = fences.chain([(0, "order:99".into()), (1, "order:7".into())]);
+        let text = list(&Vec::from_iter(keys.map(|(db, name)| RemoteKey { db, name: name.into() })));
+        let end = r#""order:119:fence" and 482 more, which match "order:*:fence", "order:99", "order:7" in database 1"#;
+        assert!(text.ends_with(end), "{text}");
+    }
 }
