@@ -33,7 +33,7 @@ def test_all_types_and_databases_move_both_ways_and_the_cache_stays(move, old_fl
     old.zadd("lock:zset", {"a": 0.1, "b": "-inf", "c": 1_798_000_000_123_456})
     old.rpush("lock:list", *range(5000))
     move.ports[1].ask("SET", "lock:string", "released later", "PX", 600_000)
-    ends = time.monotonic() + 600
+    ends = time.monotonic() + 599.999  # Redis rounds its clock down to the millisecond.
     old.expire("lock:hash", 600)
     before = content(old)
 
@@ -48,6 +48,7 @@ def test_all_types_and_databases_move_both_ways_and_the_cache_stays(move, old_fl
 
     assert new.incr("lock:fence") == 42
     new.srem("lock:set", "a")
+    new.hset("lock:hash", "entered", 1)
     new.set("new:lock", "token", pxat=2**63 - 1)
     assert move.ports[2].ask("DEL", "lock:string") == 1
     assert content(old) == before
