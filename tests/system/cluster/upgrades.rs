@@ -17,6 +17,7 @@ use tokio::task::JoinHandle;
 
 use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
+use crate::security::tls::{Certs, https, shows};
 
 /// Clients of the library that lock and unlock until they are told to stop, and one that holds a lock all the time.
 struct Load {
@@ -204,6 +205,33 @@ async fn a_take_over_of_version_4_is_handed_back_only_with_a_confirmation() {
     assert_eq!(direct.ask("MGET order:17 order:18 order:fence").await, "[paid, unpaid, 41]");
     post("/v1/redis/hand-back", json!({"overwrite": true})).await.ok();
     assert_eq!(direct.ask("MGET order:17 order:18 order:fence invoices").await, "[unpaid, nil, 42, token]");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_restart_stops_no_older_node_whose_certificate_is_half_copied() {
+    let certs = Certs::new();
+    let cluster = Setup { args: certs.args("only"), ..Setup::nodes(1) }.make();
+    let node = cluster.node(1);
+    certs.issue_node_certificate(&cluster);
+    node.start_with(&released_program("holdfast-6a26efb"));
+    certs.ready(node).await;
+    let roll = |patience: &str| {
+        let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/rolling-restart"));
+        script.args(["--command", "touch restarted", "--patience", patience, "--endpoints", &https(node)]);
+        script.env("HOLDFAST_BIN", holdfast()).env("HOLDFAST_CERTS", "olga");
+        script.current_dir(certs.path(".")).output().unwrap()
+    };
+
+    let key = std::fs::read(certs.path("node/tls.key")).unwrap();
+    std::fs::write(certs.path("node/tls.key"), "half a key").unwrap();
+    shows(&certs.client("olga", node), "/readyz?verbose", "tls.key").await;
+    let refused = roll("0");
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("tls.key has no private key"), "{refused:?}");
+    assert!(!refused.status.success() && !certs.path("restarted").exists());
+
+    std::fs::write(certs.path("node/tls.key"), key).unwrap();
+    assert!(roll("60").status.success() && certs.path("restarted").exists());
 }
 
 fn released_program(program: &str) -> PathBuf {

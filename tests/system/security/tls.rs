@@ -58,7 +58,7 @@ impl Certs {
     }
 
     /// Makes the node certificate valid for the address of this cluster.
-    fn issue_node_certificate(&self, cluster: &Cluster) {
+    pub(crate) fn issue_node_certificate(&self, cluster: &Cluster) {
         self.ok(&format!("certs node node --host db.example,{}", cluster.node(1).addresses().client.ip()));
     }
 
@@ -75,11 +75,11 @@ impl Certs {
     }
 
     /// A client with new connections. The folder `.` has no certificate.
-    fn client(&self, folder: &str, node: &Node) -> Client {
+    pub(crate) fn client(&self, folder: &str, node: &Node) -> Client {
         Client::with_certificates(https(node), &self.path(folder))
     }
 
-    async fn ready(&self, node: &Node) {
+    pub(crate) async fn ready(&self, node: &Node) {
         let client = self.client(".", node);
         eventually(PATIENCE, "a node is ready", async || {
             client.get("/readyz").await.ok()?.is_ok().then_some(())
@@ -100,7 +100,7 @@ fn curl(certs: &Certs, folder: Option<&str>, line: &str) -> Output {
     tool(certs, "curl", &format!("-sS --noproxy * --max-time 60 --cacert ca.crt {shown} {line}"))
 }
 
-fn https(node: &Node) -> String {
+pub(crate) fn https(node: &Node) -> String {
     format!("https://{}", node.addresses().client)
 }
 
@@ -111,7 +111,7 @@ fn stdout_of(output: Output) -> String {
 }
 
 /// Waits until the text at a path has these words, and returns it.
-async fn shows(client: &Client, path: &str, words: &str) -> String {
+pub(crate) async fn shows(client: &Client, path: &str, words: &str) -> String {
     eventually(PATIENCE, &format!("{path} has {words:?}"), async || {
         client.get(path).await.ok()?.body.as_str().filter(|text| text.contains(words)).map(str::to_owned)
     })
