@@ -80,6 +80,14 @@ fn set_disk_faults(cluster: &Cluster, faults: &[u8]) {
     File::options().write(true).open(cluster.folder().join("faults")).unwrap().write_all(faults).unwrap();
 }
 
+async fn transfer(cluster: &Cluster, to: &str) {
+    eventually(PATIENCE, &format!("node {to} leads"), async || {
+        let client = cluster.client(1);
+        run(&["cluster", "transfer", "--to", to, "--endpoints", client.url()]).status.success().then_some(())
+    })
+    .await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_fsync_hangs_hands_over_feeds_its_watchdog_and_recovers() {
     let cluster = Setup::nodes(3).make();
@@ -88,13 +96,7 @@ async fn a_leader_whose_fsync_hangs_hands_over_feeds_its_watchdog_and_recovers()
     start_with_disk_faults(&cluster);
     cluster.start_all();
     cluster.ready().await;
-    eventually(PATIENCE, "node 1 leads", async || {
-        run(&["cluster", "transfer", "--to", "1", "--endpoints", cluster.client(1).url()])
-            .status
-            .success()
-            .then_some(())
-    })
-    .await;
+    transfer(&cluster, "1").await;
 
     set_disk_faults(&cluster, b"0000 2");
     let hold = Attempt::at("db").ttl_ms(600_000);
@@ -117,4 +119,27 @@ async fn a_leader_whose_fsync_hangs_hands_over_feeds_its_watchdog_and_recovers()
     health_says(&cluster, 1, "\"ok\"").await;
     cluster.node(successor).kill();
     assert_eq!(cluster.retrying_client(0).renew(&hold).await.ok().fence(), fence);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_whose_fsync_hangs_sends_its_waiters_away_and_they_keep_their_places() {
+    let cluster = Setup::nodes(3).make();
+    start_with_disk_faults(&cluster);
+    cluster.start_all();
+    cluster.ready().await;
+    transfer(&cluster, "2").await;
+    let healthy = cluster.retrying_client(1);
+    let hold = Attempt::at("db").ttl_ms(600_000);
+    healthy.acquire(&hold).await.ok();
+
+    set_disk_faults(&cluster, b"0000 2");
+    let waiter = Attempt::at("db").owner("waiter").wait_ms(60_000);
+    let sent_away = eventually(PATIENCE, "the waiter is sent away", async || {
+        cluster.client(1).acquire(&waiter).await.ok().filter(|answer| answer.detail().contains("disk hangs"))
+    })
+    .await;
+    assert_eq!(sent_away.code(), "unknown_outcome");
+    assert_eq!(cluster.client(2).lock("db").await.unwrap().ok().queue(), ["waiter"]);
+    healthy.release(&hold).await.ok();
+    healthy.acquire(&waiter).await.ok();
 }

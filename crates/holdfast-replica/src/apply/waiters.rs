@@ -28,6 +28,8 @@ pub(crate) enum Notice {
     Ended(Cause),
     /// An installed snapshot may hide the call's acquire, or the end of its wait. Later notices may belong to an earlier call.
     Gap,
+    /// This node's disk hangs, so the call must wait at another node.
+    DiskHangs,
 }
 
 /// Boxed, because an empty channel already allocates one slot.
@@ -138,6 +140,13 @@ impl Waiters {
     /// How many attempts have a client here.
     pub(crate) fn len(&self) -> usize {
         self.lock().len()
+    }
+
+    /// Ends all waiting calls, because this node's disk hangs. Their attempts keep their places.
+    pub(crate) fn send_away(&self) {
+        for call in self.lock().values().flatten() {
+            let _ = call.notify.unbounded_send(Box::new(Notice::DiskHangs));
+        }
     }
 
     /// Passes an event on to the calls that it concerns.

@@ -11,14 +11,16 @@ use openraft_rt::Instant as _;
 use crate::apply::effects::Effects;
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::Consensus;
-use crate::raft::leadership::Leadership;
+use crate::raft::leadership::{Leader, Leadership};
 use crate::runtime::env::Runtime;
 use crate::runtime::local_node::LocalNode;
 use crate::runtime::settings::CALL_TIMEOUT;
 use crate::runtime::tasks::{Closing, pause};
+use crate::storage::disk::DiskStats;
 
 /// A quarter of the time for which a node heartbeat is valid.
 const NODE_HEARTBEAT_EVERY: Duration = Duration::from_millis(500);
+const HANG_CHECK_EVERY: Duration = Duration::from_millis(500);
 const CLAIM_CHECK_EVERY: Duration = Duration::from_millis(100);
 /// A grant from the queue is revoked if it is not claimed within this time.
 ///
@@ -37,6 +39,22 @@ pub(crate) async fn send_node_heartbeats<R: Runtime>(
         R::sleep(NODE_HEARTBEAT_EVERY).await;
         if effects.waiters.len() > 0 {
             let _ = proposals.propose(&heartbeat, NODE_HEARTBEAT_EVERY * 2).await; // The next pass retries.
+        }
+    }
+}
+
+/// Sends the waiters of a follower away while its disk hangs: it would learn of their grants too late to claim them.
+///
+/// Such a node stays ready, so its clients would not leave by themselves.
+pub(crate) async fn send_waiters_away<R: Runtime>(
+    consensus: Arc<Consensus<R>>,
+    effects: Arc<Effects>,
+    log_stats: Arc<DiskStats>,
+) {
+    loop {
+        R::sleep(HANG_CHECK_EVERY).await;
+        if log_stats.hang().is_some() && matches!(consensus.leadership.leader(), Leader::Other(_)) {
+            effects.waiters.send_away();
         }
     }
 }

@@ -12,6 +12,7 @@ use openraft_rt_tokio::TokioRuntime;
 
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::leader::changes::Promotion;
+use crate::leader::waiter_liveness::send_waiters_away;
 use crate::network::{self, AddressBook, Peering, TcpTransport};
 use crate::raft::poison::PoisonEntry;
 use crate::requests::replica::Replica;
@@ -134,6 +135,9 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     );
     tasks.start("removal check", members.clone().detect_removal());
     tasks.start("disk hangs", replica.0.transfer.clone().watch_for_hangs(disk.stats(DiskLane::Log)));
+    let task =
+        send_waiters_away(replica.0.consensus.clone(), replica.0.effects.clone(), disk.stats(DiskLane::Log));
+    tasks.start("waiters at a hanging disk", task);
     let followed = replica.clone();
     tasks.start("identity", async move { followed.update_identity(&identity).await });
     // Last, because the listed nodes may be asking this one at the same time.

@@ -24,6 +24,8 @@ enum Step {
     Left(Cause),
     /// A snapshot has hidden events, so the call must catch up and look at the table.
     Recheck,
+    /// The client must repeat the call at another node.
+    Move,
 }
 
 /// With `may_be_stale`, a notice of an end may be about an earlier proposal or call of the attempt.
@@ -41,6 +43,10 @@ pub(super) async fn wait_in_queue<R: Runtime>(
         notice = match step {
             Step::Left(cause) => return Ok(call.read(|table| outcome_of(cause, call, table))),
             Step::Waiting => next_notice::<R>(&mut notices).await,
+            Step::Move => {
+                let why = "this node's disk hangs, so wait at another node";
+                return Err(Unanswered::UnknownOutcome(why.into()).into());
+            }
             Step::Recheck => {
                 call.catch_up().await?;
                 if !call.is_in_table() {
@@ -83,6 +89,7 @@ fn on_notice(notice: Notice) -> Step {
         Notice::Ended(Cause::Unclaimed) => Step::Waiting,
         Notice::Left(cause) | Notice::Ended(cause) => Step::Left(cause),
         Notice::Gap => Step::Recheck,
+        Notice::DiskHangs => Step::Move,
     }
 }
 
