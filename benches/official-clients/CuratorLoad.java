@@ -15,16 +15,18 @@ public final class CuratorLoad {
     public static void main(String[] args) throws Exception {
         var in = new Scanner(System.in);
         while (in.hasNext()) {
-            new CuratorLoad().measure(in.next(), in.next(), in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt());
+            new CuratorLoad().measure(
+                    in.next().split(","), in.next(), in.nextInt(), in.nextInt(), in.nextInt(), in.nextInt());
             System.out.println("closed");
         }
     }
 
-    private void measure(String address, String prefix, int clients, int locks, int warmUpMs, int measuredMs)
+    private void measure(String[] addresses, String prefix, int clients, int locks, int warmUpMs, int measuredMs)
             throws Exception {
         var sessions = new ArrayList<CuratorFramework>();
         var loops = new ArrayList<FutureTask<List<Long>>>();
         for (int number = 0; number < clients; number++) {
+            var address = addresses[number % addresses.length];
             // Without the tracker the client stays at the given server.
             var session = CuratorFrameworkFactory.builder()
                     .connectString(address).ensembleTracker(false).retryPolicy(new RetryOneTime(100)).build();

@@ -16,21 +16,21 @@ import (
 
 func main() {
 	for {
-		var address, prefix string
+		var addresses, prefix string
 		var clients, locks int
 		var warmUpMs, measuredMs time.Duration
-		if _, err := fmt.Scanln(&address, &prefix, &clients, &locks, &warmUpMs, &measuredMs); err != nil {
+		if _, err := fmt.Scanln(&addresses, &prefix, &clients, &locks, &warmUpMs, &measuredMs); err != nil {
 			return
 		}
-		measure(address, prefix, clients, locks, warmUpMs*time.Millisecond, measuredMs*time.Millisecond)
+		measure(strings.Split(addresses, ","), prefix, clients, locks, warmUpMs*time.Millisecond, measuredMs*time.Millisecond)
 		fmt.Println("closed")
 	}
 }
 
-func measure(address, prefix string, clients, locks int, warmUp, measured time.Duration) {
+func measure(addresses []string, prefix string, clients, locks int, warmUp, measured time.Duration) {
 	mutexes := make([]*concurrency.Mutex, clients)
 	for number := range mutexes {
-		client, err := clientv3.NewFromURL(address)
+		client, err := clientv3.NewFromURL(addresses[number%len(addresses)])
 		check(err)
 		defer client.Close()
 		session, err := concurrency.NewSession(client)

@@ -1,10 +1,10 @@
-//! The chart of `docs/reference/performance.md`: the pairs of 64 clients, as bars in SVG.
+//! The chart of `docs/reference/performance.md`: the pairs of 64 clients that are spread over the nodes, as bars in SVG.
 
 use holdfast_bench::{Placement, Workload};
 
 use crate::load::Load;
-use crate::markdown::number;
-use crate::record::Record;
+use crate::markdown::two_digits;
+use crate::record::{Line, Record};
 use crate::system::System;
 
 const WIDTH: usize = 680;
@@ -14,8 +14,7 @@ const BAR_WIDTH_MAX: f64 = 420.0;
 
 /// One bar for each variant that sends one command at a time, the fastest first.
 pub(crate) fn render(record: &Record) -> String {
-    let pairs = Load::new(Workload::Pairs, 64, Placement::Leader);
-    let lines = record.lines.iter().filter(|line| line.load() == pairs && line.variant.locks_per_call() == 1);
+    let lines = record.lines.iter().filter(|line| is_drawn(line));
     let mut bars: Vec<_> = lines.map(|line| (line.variant, line.report.per_second())).collect();
     bars.sort_by(|a, b| b.1.total_cmp(&a.1));
     let fastest = bars.first().map_or(0.0, |bar| bar.1).max(1.0);
@@ -23,7 +22,7 @@ pub(crate) fn render(record: &Record) -> String {
     let mut svg = format!(
         "<svg xmlns='http://www.w3.org/2000/svg' width='{WIDTH}' height='{height}' font-family='sans-serif' font-size='14'>\n\
          <rect width='100%' height='100%' fill='white'/>\n\
-         <text x='10' y='22' font-weight='bold'>Acquire-and-release pairs a second, 64 clients</text>\n"
+         <text x='10' y='22' font-weight='bold'>Acquire-and-release pairs a second, 64 clients spread over the nodes</text>\n"
     );
     for (row, (variant, rate)) in bars.into_iter().enumerate() {
         let is_ours =
@@ -35,8 +34,13 @@ pub(crate) fn render(record: &Record) -> String {
             "<text x='10' y='{baseline}'>{variant}</text>\
              <rect x='{LABEL_WIDTH}' y='{top}' width='{width}' height='18' fill='{color}'/>\
              <text x='{end}' y='{baseline}'>{}</text>\n",
-            number(rate)
+            two_digits(rate)
         );
     }
     svg + "</svg>"
+}
+
+fn is_drawn(line: &Line) -> bool {
+    let placement = if line.variant.has_placements() { Placement::All } else { Placement::Leader };
+    line.load() == Load::new(Workload::Pairs, 64, placement) && line.variant.locks_per_call() == 1
 }

@@ -41,21 +41,25 @@ pub(crate) async fn measure_variant(
         Variant::EtcdGo => {
             let nodes = select_nodes(urls, placement, etcd::leads).await?;
             let command = Command::new(programs.etcd_client.as_ref().expect("it has a program"));
-            run_official(cluster, plan, command, &nodes[0]).await
+            run_official(cluster, plan, command, &nodes).await
         }
         Variant::ZookeeperCurator => {
             let nodes = select_nodes(urls, placement, zookeeper::leads).await?;
             let command =
                 zookeeper::java(programs.curator.as_ref().expect("it has a program"), "CuratorLoad");
-            run_official(cluster, plan, command, &nodes[0]).await
+            run_official(cluster, plan, command, &nodes).await
         }
-        Variant::HoldfastRedis => run(cluster, plan, Redis(redis_port(cluster).await?, Read::Get)).await,
+        Variant::HoldfastRedis => {
+            run(cluster, plan, Redis(redis_ports(cluster, placement).await?, Read::Get)).await
+        }
         Variant::HoldfastRedisRefused => {
-            run(cluster, plan, Redis(redis_port(cluster).await?, Read::RefusedTake)).await
+            run(cluster, plan, Redis(redis_ports(cluster, placement).await?, Read::RefusedTake)).await
         }
-        Variant::HoldfastRedisPipelined => run(cluster, plan, Pipelined(redis_port(cluster).await?)).await,
-        Variant::Redis => run(cluster, plan, Redis(urls[0].clone(), Read::Get)).await,
-        Variant::RedisPipelined => run(cluster, plan, Pipelined(urls[0].clone())).await,
+        Variant::HoldfastRedisPipelined => {
+            run(cluster, plan, Pipelined(redis_ports(cluster, placement).await?)).await
+        }
+        Variant::Redis => run(cluster, plan, Redis(urls[..].into(), Read::Get)).await,
+        Variant::RedisPipelined => run(cluster, plan, Pipelined(urls[..].into())).await,
         Variant::Redlock => run(cluster, plan, Redlock(urls.clone())).await,
     }
 }
@@ -68,14 +72,14 @@ async fn run_official(
     cluster: &mut Cluster,
     plan: Plan,
     command: Command,
-    address: &str,
+    addresses: &[String],
 ) -> Result<Measurement, RunError> {
     let servers = cluster.pids();
     let client = match &mut cluster.official_client {
         Some(client) => client,
         none => none.insert(OfficialClient::start(command)?),
     };
-    client.measure(address, plan, &servers).await
+    client.measure(addresses, plan, &servers).await
 }
 
 /// Starts a system and waits until it is ready.
@@ -106,17 +110,21 @@ pub(crate) async fn until_ready(cluster: &Cluster) -> Result<(), RunError> {
         }
         System::HoldfastRedis => {
             ready(cluster, &cluster.holdfast(all).await?, urls.len()).await?;
-            ready(cluster, &Redis(redis_port(cluster).await?, Read::Get), 1).await?;
+            ready(cluster, &Redis(redis_ports(cluster, all).await?, Read::Get), urls.len()).await?;
         }
-        System::Redis => ready(cluster, &Redis(urls[0].clone(), Read::Get), 1).await?,
+        System::Redis => ready(cluster, &Redis(urls[..].into(), Read::Get), 1).await?,
         System::Redlock => ready(cluster, &Redlock(urls.clone()), 1).await?,
     }
     Ok(())
 }
 
-/// The URL of the leader's Redis port.
-pub(crate) async fn redis_port(cluster: &Cluster) -> Result<String, TargetError> {
-    Ok(cluster.redis_urls[leader(cluster).await?].clone())
+/// The URLs of some of Holdfast's Redis ports.
+pub(crate) async fn redis_ports(
+    cluster: &Cluster,
+    placement: Placement,
+) -> Result<Arc<[String]>, TargetError> {
+    let of_leader = &cluster.redis_urls[leader(cluster).await?];
+    select_nodes(&cluster.redis_urls, placement, async |url| Ok(url == of_leader)).await
 }
 
 /// The first node that says that it leads.

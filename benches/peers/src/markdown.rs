@@ -53,7 +53,7 @@ fn cells(record: &Record, text: fn(&Report, usize) -> String) -> Vec<Cell> {
     let row = |line: &Line| match line.placement {
         Placement::Leader => line.variant.to_string(),
         Placement::Follower => format!("{}, through a follower", line.variant),
-        Placement::All => format!("{}, through all nodes", line.variant),
+        Placement::All => format!("{}, spread", line.variant),
     };
     let cell = |line: &Line| {
         let column = Load { placement: Placement::Leader, ..line.load() }.to_string();
@@ -64,7 +64,7 @@ fn cells(record: &Record, text: fn(&Report, usize) -> String) -> Vec<Cell> {
 
 fn per_server_second(report: &Report, locks_per_call: usize) -> String {
     let (_, servers_us) = report.cpu_us();
-    if servers_us > 0.0 { number(1e6 * locks_per_call as f64 / servers_us) } else { "unknown".into() }
+    if servers_us > 0.0 { two_digits(1e6 * locks_per_call as f64 / servers_us) } else { "unknown".into() }
 }
 
 /// A generator that fills its one thread limits the rate.
@@ -80,12 +80,12 @@ pub(crate) fn rate_and_p99(report: &Report, locks_per_call: usize) -> String {
     let p99 = match report.latency().map(|latency| latency.p99_us as f64 / 1_000.0) {
         Some(ms @ ..1.0) => format!("{ms:.2}"),
         Some(ms @ ..10.0) => format!("{ms:.1}"),
-        Some(ms) => number(ms),
+        Some(ms) => two_digits(ms),
         None => "none".into(),
     };
     format!(
         "{} ({p99}){}",
-        number(report.per_second() * locks_per_call as f64),
+        two_digits(report.per_second() * locks_per_call as f64),
         unless_zero(report.failures().count(), "failed")
     )
 }
@@ -126,6 +126,12 @@ fn about(record: &Record) -> String {
     if facts.is_empty() { String::new() } else { format!("Run: {}.", facts.join("; ")) }
 }
 
+/// Rounds to two significant digits. Further ones differ from round to round.
+pub(crate) fn two_digits(value: f64) -> String {
+    let step = 10_f64.powf((value.log10().floor() - 1.0).max(0.0));
+    number((value / step).round() * step)
+}
+
 /// Rounds, and separates thousands by commas.
 pub(crate) fn number(value: f64) -> String {
     let digits = format!("{value:.0}");
@@ -148,6 +154,14 @@ mod tests {
         assert_eq!(
             ["0", "999", "1,000", "1,234,568"],
             [0.2, 999.0, 999.9, 1_234_567.8].map(number).each_ref().map(String::as_str)
+        );
+    }
+
+    #[test]
+    fn a_rate_keeps_two_digits() {
+        assert_eq!(
+            ["0", "7", "42", "790", "7,100", "10,000"],
+            [0.0, 7.2, 42.4, 785.0, 7_091.0, 9_960.0].map(two_digits).each_ref().map(String::as_str)
         );
     }
 

@@ -1,7 +1,8 @@
 //! Drives the load generators in `benches/official-clients`, which use the libraries that the peers' makers recommend.
 //!
-//! Such a generator reads a line `ADDRESS PREFIX CLIENTS LOCKS WARM_UP_MS MEASURED_MS` for each measurement. It prints
-//! `started` and `stopped` around the measured phase, then each client's acquire latencies in µs as JSON, then `closed`.
+//! Such a generator reads a line `ADDRESS,… PREFIX CLIENTS LOCKS WARM_UP_MS MEASURED_MS` for each measurement, and gives
+//! its clients the addresses in turn. It prints `started` and `stopped` around the measured phase, then each client's
+//! acquire latencies in µs as JSON, then `closed`.
 
 use std::process::Stdio;
 use std::time::Instant;
@@ -31,7 +32,7 @@ impl OfficialClient {
 
     pub(crate) async fn measure(
         &mut self,
-        address: &str,
+        addresses: &[String],
         plan: Plan,
         servers: &[u32],
     ) -> Result<Measurement, RunError> {
@@ -39,8 +40,10 @@ impl OfficialClient {
         let locks = if plan.workload == Workload::Hot { 1 } else { plan.clients };
         let (warm_up_ms, measured_ms) = (plan.warm_up.as_millis(), plan.measured.as_millis());
         let line = format!(
-            "{address} official.{}. {} {locks} {warm_up_ms} {measured_ms}\n",
-            self.measurements, plan.clients
+            "{} official.{}. {} {locks} {warm_up_ms} {measured_ms}\n",
+            addresses.join(","),
+            self.measurements,
+            plan.clients
         );
         self.child.stdin.as_mut().expect("it is piped").write_all(line.as_bytes()).await?;
         self.expect_line("started").await?;

@@ -12,7 +12,7 @@ pub(crate) struct Schedule {
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) rounds: u32,
     /// How long each load is measured
-    #[arg(long, value_name = "N", default_value = "2", value_parser = positive_seconds)]
+    #[arg(long, value_name = "N", default_value = "4", value_parser = positive_seconds)]
     pub(crate) seconds: Duration,
     /// How long each load runs before it is measured
     #[arg(long, value_name = "N", default_value = "0.4", value_parser = seconds)]

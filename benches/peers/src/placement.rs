@@ -1,4 +1,4 @@
-//! Which nodes of a peer the clients talk to.
+//! Which nodes the clients talk to.
 
 use std::sync::Arc;
 

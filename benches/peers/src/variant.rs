@@ -73,20 +73,27 @@ impl Variant {
     /// The loads of docs/reference/performance.md. `pairs` is first, so that `single` does not
     /// measure a new, empty log.
     pub(crate) fn default_loads(self) -> Vec<Load> {
-        let loads = match self {
-            Self::Holdfast => "pairs,pairs:256,single,hot,renew,reads",
-            Self::EtcdTransactions => "pairs,pairs:256,single,hot,renew",
-            Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => "pairs,single,hot,renew",
-            Self::HoldfastTls => "pairs,hot,renew",
+        let (at_leader, spread) = match self {
+            Self::Holdfast => ("pairs,pairs:256,single,hot,renew,reads", "pairs,hot,renew,reads"),
+            Self::EtcdTransactions => ("pairs,pairs:256,single,hot,renew", "pairs,hot,renew"),
+            Self::FiveNodes | Self::Link10ms | Self::Link50ms | Self::Fsync10ms => {
+                ("pairs,single,hot,renew", "")
+            }
+            Self::HoldfastTls => ("pairs,hot,renew", "pairs"),
             // All waiters of a bare node wake at every release, so `hot` is measured with Curator.
-            Self::ZookeeperNode => "pairs,pairs:256,single,renew",
-            Self::EtcdGo | Self::ZookeeperCurator => "pairs,hot",
-            Self::Redlock => "pairs,pairs:256,single",
-            Self::HoldfastRedis => "pairs,pairs:256,single,renew,reads",
-            Self::HoldfastRedisRefused => "reads",
-            Self::Redis | Self::RedisPipelined | Self::HoldfastRedisPipelined => "pairs",
+            Self::ZookeeperNode => ("pairs,pairs:256,single,renew", "pairs,renew"),
+            Self::EtcdGo | Self::ZookeeperCurator => ("pairs,hot", "pairs,hot"),
+            Self::Redlock => ("pairs,pairs:256,single", ""),
+            Self::HoldfastRedis => ("pairs,pairs:256,single,renew,reads", "pairs,renew,reads"),
+            Self::HoldfastRedisRefused => ("reads", ""),
+            Self::HoldfastRedisPipelined => ("pairs", "pairs"),
+            Self::Redis | Self::RedisPipelined => ("pairs", ""),
         };
-        loads.split(',').map(|load| load.parse().expect("these are valid")).collect()
+        let placed = |loads: &'static str, placement| {
+            let parse = move |load: &str| Load { placement, ..load.parse().expect("these are valid") };
+            loads.split_terminator(',').map(parse)
+        };
+        placed(at_leader, Placement::Leader).chain(placed(spread, Placement::All)).collect()
     }
 
     /// Those of `loads` that it supports. Without any, its default loads.
@@ -108,11 +115,15 @@ impl Variant {
         }
     }
 
-    /// Only Holdfast is measured through a follower.
+    /// Whether its clients can choose a node. Redlock's call all of theirs.
+    pub(crate) fn has_placements(self) -> bool {
+        !matches!(self.system(), System::Redis | System::Redlock)
+    }
+
     pub(crate) fn supports(self, load: Load) -> bool {
         use Workload::{Hot, Mix, Pairs, Reads, Single};
-        if load.placement == Placement::Follower {
-            return self == Self::Holdfast;
+        if load.placement != Placement::Leader && !self.has_placements() {
+            return false;
         }
         match self {
             Self::Holdfast
@@ -127,9 +138,7 @@ impl Variant {
             Self::HoldfastRedisRefused => load.workload == Reads,
             Self::RedisPipelined | Self::HoldfastRedisPipelined => load.workload != Hot,
             Self::ZookeeperNode => load.workload != Mix,
-            Self::EtcdGo | Self::ZookeeperCurator => {
-                load.placement == Placement::Leader && matches!(load.workload, Single | Pairs | Hot)
-            }
+            Self::EtcdGo | Self::ZookeeperCurator => matches!(load.workload, Single | Pairs | Hot),
             Self::Redlock => !matches!(load.workload, Reads | Mix),
         }
     }

@@ -1,5 +1,6 @@
 //! One server, with several commands in each write.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
@@ -9,9 +10,9 @@ use super::master::{Master, Request, value};
 /// Each acquire and each release is a pipeline for so many locks.
 pub(crate) const PIPELINE_LEN: usize = 16;
 
-/// The server with this URL.
+/// The server with these URLs. Each client uses one of them.
 #[derive(Clone, Debug)]
-pub(crate) struct Pipelined(pub(crate) String);
+pub(crate) struct Pipelined(pub(crate) Arc<[String]>);
 
 impl Target for Pipelined {
     type Client = PipelinedClient;
@@ -21,7 +22,7 @@ impl Target for Pipelined {
     }
 
     async fn connect(&self, settings: Settings) -> Result<PipelinedClient, TargetError> {
-        let master = Master::connect(&self.0).await?;
+        let master = Master::connect(&self.0[settings.number % self.0.len()]).await?;
         Ok(PipelinedClient { master, ttl: settings.ttl, names: Vec::new(), value: String::new() })
     }
 }

@@ -1,5 +1,6 @@
 //! One server.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_bench::{LockClient, Settings, Target, TargetError};
@@ -10,9 +11,9 @@ use super::master::{Master, Request, value};
 /// The default retry delay of redis-py's lock.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The server with this URL.
+/// The server with these URLs. Each client uses one of them.
 #[derive(Clone, Debug)]
-pub(crate) struct Redis(pub(crate) String, pub(crate) Read);
+pub(crate) struct Redis(pub(crate) Arc<[String]>, pub(crate) Read);
 
 /// What the workload `reads` sends.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +31,7 @@ impl Target for Redis {
     }
 
     async fn connect(&self, settings: Settings) -> Result<SingleClient, TargetError> {
-        let master = Master::connect(&self.0).await?;
+        let master = Master::connect(&self.0[settings.number % self.0.len()]).await?;
         Ok(SingleClient {
             master,
             read: self.1,

@@ -6,7 +6,7 @@ use holdfast_bench::memory::{MemoryPlan, fill};
 use holdfast_bench::{Placement, Target};
 
 use super::fixture::{FILLING_CLIENTS, Fixture, IDLE_BEFORE_READING};
-use crate::clients::redis_port;
+use crate::clients::redis_ports;
 use crate::error::RunError;
 use crate::markdown::number;
 use crate::record::Record;
@@ -19,7 +19,7 @@ pub(super) async fn locks(fixture: &Fixture, record: &mut Record) -> Result<(), 
 }
 
 pub(super) async fn keys(fixture: &Fixture, record: &mut Record) -> Result<(), RunError> {
-    let port = Arc::new(Redis(redis_port(&fixture.cluster).await?, Read::Get));
+    let port = Arc::new(Redis(redis_ports(&fixture.cluster, Placement::Leader).await?, Read::Get));
     run(fixture, &port, "Redis keys with a TTL", record).await
 }
 
