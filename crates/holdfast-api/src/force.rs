@@ -134,9 +134,10 @@ pub struct ForceLeft {
 }
 
 /// What an owner holds and waits for.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct OwnerHolds {
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = OwnerHolds))]
+#[non_exhaustive]
+pub struct OwnerStatus {
     /// The first holds, by name.
     pub holds: Vec<OwnerHoldStatus>,
     /// How many holds there are.

@@ -17,7 +17,7 @@ pub use crate::election::{
 pub use crate::fields::{Once, parse_lock_name};
 pub use crate::force::{
     ForceEndSessionRequest, ForceLeaveRequest, ForceLeft, ForceReleaseAllRequest, ForceReleaseRequest,
-    ForceReleased, OwnerHold, OwnerHoldStatus, OwnerHolds, OwnerReleased, OwnerWait,
+    ForceReleased, OwnerHold, OwnerHoldStatus, OwnerReleased, OwnerStatus, OwnerWait,
 };
 pub use crate::inspect::{AttemptRequest, AttemptState, AttemptStatus, CheckRequest, FenceCheck};
 pub use crate::limits::{
@@ -42,6 +42,6 @@ pub use crate::survey::{
 };
 pub use crate::token::{Token, TokenError};
 pub use crate::upstream::{RedisNode, RedisStore};
-pub use crate::v0_4::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
+pub use crate::v0_4::{HandBackRequest, OwnerHolds, RedisStatus, RedisSwitched, TakeOverRequest};
 pub use crate::validate::Validate;
 pub use crate::watching::{DoneRun, EventReset, LockEvent, PastHold, PastHolds, Why};

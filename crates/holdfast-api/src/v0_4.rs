@@ -1,11 +1,12 @@
 //! The types of version 0.4 that have gained fields since, in their old shape. Like those of `v0_1`, they never change.
 
-#![expect(missing_docs, reason = "the types in `upstream` document each field")]
+#![expect(missing_docs, reason = "`OwnerStatus` and the types in `upstream` document each field")]
 
 use serde::{Deserialize, Serialize};
 
 use crate::body::InvalidArgument;
 use crate::declare::request_body;
+use crate::force::{OwnerHold, OwnerWait};
 use crate::upstream::{FLAG, OBSERVE, PATTERNS, RedisNode, RedisStore, check_take_over};
 use crate::validate::Validate;
 
@@ -28,6 +29,19 @@ pub struct RedisSwitched {
     pub was_done: bool,
     pub keys: u64,
     pub pause_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct OwnerHolds {
+    pub holds: Vec<OwnerHold>,
+    pub holds_total: u64,
+    pub waits: Vec<OwnerWait>,
+    pub waits_total: u64,
+    pub max_fence: Option<u64>,
+    #[serde(default)]
+    pub redis_takers: u64,
+    pub redis_connections: Option<u64>,
 }
 
 request_body! {

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use holdfast_api::latest::{
-    ForceEndSessionRequest, ForceReleaseAllRequest, OwnerHolds, OwnerReleased, SessionEnded,
+    ForceEndSessionRequest, ForceReleaseAllRequest, OwnerReleased, OwnerStatus, SessionEnded,
 };
 use holdfast_service::Selection;
 
@@ -13,7 +13,7 @@ use crate::http::{ApiResult, AppState, Call, Id, Query, Selected, Valid};
 
 /// Lists what an owner holds and waits for.
 #[utoipa::path(get, path = "/v1/holds", params(OfOwner, Prefix, Page, Read),
-    responses((status = OK, description = "Its first holds and waits, and their numbers.", body = OwnerHolds)))]
+    responses((status = OK, description = "Its first holds and waits, and their numbers.", body = OwnerStatus)))]
 pub(super) async fn list_holds(
     State(app): AppState,
     call: Call,
@@ -21,7 +21,7 @@ pub(super) async fn list_holds(
     Query(OfOwner { owner }): Query<OfOwner>,
     Query(Page { limit }): Query<Page>,
     Query(Read { consistency }): Query<Read>,
-) -> ApiResult<Json<OwnerHolds>> {
+) -> ApiResult<Json<OwnerStatus>> {
     Ok(Json(app.service.list_holds(&call.context, &selection, owner, limit, consistency).await?))
 }
 

@@ -33,6 +33,7 @@ async fn reads_added_until_0_4(client: &Client, refusal: &Refusal) -> Result<(),
     let _: api::Overview = overview.value;
     let holds = client.holds_of("me", None).await?;
     let _: u64 = holds.parse::<latest::OwnerHolds>()?.redis_takers;
+    let _: Vec<api::OwnerHold> = holds.parse::<latest::OwnerHolds>()?.holds;
     let _: api::OwnerHolds = holds.value;
     let _: api::NodeList = client.nodes().await?.value;
     let _: api::WhoAmI = client.whoami().await?.value;

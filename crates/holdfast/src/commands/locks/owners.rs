@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use clap::Args;
 use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
-use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHoldStatus, OwnerHolds, OwnerReleased};
+use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHoldStatus, OwnerReleased, OwnerStatus};
 use holdfast_client::{Answer, CallError, Client};
 
 use super::force::InterventionArgs;
@@ -89,7 +89,7 @@ async fn end_all(
     }
 }
 
-fn preview(found: &OwnerHolds) -> String {
+fn preview(found: &OwnerStatus) -> String {
     let mut rows = vec![row(["NAME", "OWNER", "FENCE", "RENEWAL"])];
     rows.extend(
         found
@@ -125,7 +125,7 @@ fn renewal(hold: &OwnerHoldStatus) -> String {
 }
 
 /// One crashed process does not show that its host is dead.
-fn living_warning(found: &OwnerHolds) -> Option<String> {
+fn living_warning(found: &OwnerStatus) -> Option<String> {
     let holds = |count| if count == 1 { "1 hold is".into() } else { format!("{count} holds are") };
     let fact = match (found.renewed_total, found.holds_total.saturating_sub(found.overdue_total)) {
         (0, 0) => return None,
