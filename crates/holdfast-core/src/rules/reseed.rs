@@ -198,6 +198,8 @@ impl LockTable {
 
     /// A counter that started again from 1 would do more harm than a lock that an operator has to end.
     fn end_takes(&mut self, by: &Intervention) {
+        // Data that was copied from Redis can look like a take. A hand-back must not delete it there.
+        let originals = self.cluster.originals.clone();
         for take in self.takes().from("") {
             if self.keys.entries.get(take.key).is_some_and(|entry| entry.may_be_counter()) {
                 continue;
@@ -207,6 +209,7 @@ impl LockTable {
             self.history.extend(&events);
             self.keys.changes.clear();
         }
+        self.cluster.originals = originals;
     }
 
     fn end_holds_of(&mut self, name: &LockName, by: &Intervention) {

@@ -2,7 +2,9 @@
 
 use holdfast_core::keys::{Change, Effect, Expiry, Found, KEY_BYTES_DEFAULT, Step, Verdict};
 use holdfast_core::upstream::{Fingerprint, Phase, Server, Transition, UpstreamChange};
-use holdfast_core::{Answer, ClusterId, ClusterVersion, Holds, LockTable, Op, Reseed};
+use holdfast_core::{
+    Answer, ClusterId, ClusterVersion, Holds, Intervention, LockTable, Op, Owner, Reason, Reseed,
+};
 
 use crate::key_client::{key, restored, set, string, take, write};
 use crate::story::Story;
@@ -142,6 +144,16 @@ fn the_record_shows_writes_and_deletions_but_no_expiry_and_no_new_key() {
         ["renewed", "released", "expired", "new"].map(|name| story.has_changed(name)),
         [Some(true), Some(true), Some(false), None]
     );
+}
+
+#[test]
+fn a_restore_that_ends_all_holds_is_no_change_of_a_copied_key() {
+    let mut story = Story::taken_over_with_record(&["order"]);
+    let by = Intervention { by: Owner::default(), reason: Reason::new("restore").unwrap() };
+    let reseed =
+        Reseed { cluster: ClusterId(2), since_unix_ms: 0, last_known_fence: None, holds: Holds::Ended(by) };
+    story.table.reseed(&reseed).unwrap();
+    assert_eq!((story.table.key_usage().keys, story.has_changed("order")), (0, Some(false)));
 }
 
 #[test]
