@@ -162,9 +162,14 @@ fn advice(code: ErrorCode) -> &'static str {
 impl From<CallFailure> for ServiceError {
     fn from(failure: CallFailure) -> Self {
         let code = code_of(&failure);
-        let error = Self::new(code, sentence(&failure.to_string(), advice(code)));
+        let mut error = Self::new(code, sentence(&failure.to_string(), advice(code)));
         match failure {
             CallFailure::Rejected(rejection) => error.with_fields_of(&rejection),
+            // It has the code that released clients repeat, but the title of that code would be false.
+            CallFailure::Unanswered(Unanswered::Overloaded(_)) => {
+                error.0.title = "The node is overloaded".into();
+                error
+            }
             CallFailure::Unanswered(_) => error,
         }
     }
@@ -242,7 +247,16 @@ fn sentence(text: &str, next: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_replica::runtime::Overload;
+
     use super::*;
+
+    #[test]
+    fn an_overloaded_node_does_not_say_that_it_knows_no_leader() {
+        let ServiceError(problem) = Unanswered::Overloaded(Overload::LargeReads).into();
+        assert_eq!((problem.code, problem.title.as_str()), (ErrorCode::NoLeader, "The node is overloaded"));
+        assert!(!problem.detail.contains("leader"), "{}", problem.detail);
+    }
 
     #[test]
     fn a_lost_majority_never_looks_like_a_lost_lock() {
