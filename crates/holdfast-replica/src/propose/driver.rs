@@ -20,6 +20,7 @@ use crate::raft::state_machine::Raft;
 use crate::runtime::env::{PeerAddress, Runtime, Transport};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::tasks::Closing;
+use crate::runtime::watch::Watched;
 
 /// How often a waiting driver rechecks the leader and the deadlines.
 const POLL_EVERY: Duration = Duration::from_millis(10);
@@ -36,6 +37,8 @@ pub(crate) struct Driver<R: Runtime> {
     wants_tick: bool,
     pub(super) dispatcher: Dispatcher<R>,
     policy: BatchPolicy<R>,
+    /// Says so once this node knows that it was removed from the cluster.
+    removed: Watched<Option<String>>,
 }
 
 impl<R: Runtime> Driver<R> {
@@ -45,6 +48,7 @@ impl<R: Runtime> Driver<R> {
         leadership: Arc<Leadership<R>>,
         effects: Arc<Effects>,
         metrics: Arc<Metrics>,
+        removed: Watched<Option<String>>,
     ) -> (Proposals<R>, Self) {
         let (sender, queue) = mpsc::channel(QUEUE_LEN_MAX);
         let (retries, returned) = mpsc::unbounded_channel();
@@ -63,6 +67,7 @@ impl<R: Runtime> Driver<R> {
             backlog: VecDeque::new(),
             wants_tick: false,
             policy: BatchPolicy::new(slow_disk.clone()),
+            removed,
             dispatcher: Dispatcher { raft, transport, leadership, retries, stats, metrics, slow_disk },
         };
         (proposals, driver)
@@ -89,6 +94,7 @@ impl<R: Runtime> Driver<R> {
         self.gather();
         self.linger().await;
         self.give_up_overdue();
+        self.give_up_if_removed();
         match self.dispatcher.leadership.leader() {
             Leader::Me(leading) => self.propose_batch(leading).await,
             Leader::Other(leader) => self.forward_batch(leader).await,
@@ -161,6 +167,13 @@ impl<R: Runtime> Driver<R> {
     fn give_up_overdue(&mut self) {
         let now = R::Instant::now();
         self.fail_where(|pending| pending.deadline <= now || pending.is_withdrawn(), NOT_IN_TIME);
+    }
+
+    /// No leader will answer a removed node again, so its callers must not spend their leases waiting for one.
+    fn give_up_if_removed(&mut self) {
+        if let Some(why) = self.removed.get() {
+            self.fail_where(|_| true, &why);
+        }
     }
 
     fn fail_where(&mut self, must_fail: impl Fn(&Pending<R>) -> bool, why: &str) {

@@ -195,8 +195,14 @@ async fn assemble<R: Runtime>(
         space: Space::of(disk).await,
     });
     let Consensus { raft, leadership, .. } = &*consensus;
-    let (proposals, driver) =
-        Driver::new(raft.clone(), transport.clone(), leadership.clone(), effects.clone(), metrics.clone());
+    let (proposals, driver) = Driver::new(
+        raft.clone(),
+        transport.clone(),
+        leadership.clone(),
+        effects.clone(),
+        metrics.clone(),
+        node.removed.clone(),
+    );
     tasks.start_graceful("proposals", driver.run(tasks.closing()));
     let (reads, rounds) = Rounds::new(raft.clone(), transport.clone(), leadership.clone(), metrics.clone());
     tasks.start("reads", rounds.run());

@@ -65,6 +65,24 @@ async fn a_removed_node_stays_out_of_service_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_removed_node_refuses_a_renewal_instead_of_waiting_for_a_leader() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let removed = cluster.others(leader)[0];
+    let client = cluster.client(removed);
+    let hold = Attempt::at("db").ttl_ms(600_000);
+    client.acquire(&hold).await.unwrap().ok();
+    remove(&cluster, leader, removed).await.unwrap().ok();
+    eventually(PATIENCE, "it knows", async || {
+        client.get("/readyz").await.ok()?.detail().contains("was removed").then_some(())
+    })
+    .await;
+    let refused = client.renew(&hold).await.unwrap();
+    assert_eq!(refused.code(), "no_leader");
+    assert!(refused.detail().contains("was removed from the cluster"), "{}", refused.detail());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_removed_leader_hands_over_first() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
