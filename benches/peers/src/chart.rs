@@ -44,3 +44,44 @@ fn is_drawn(line: &Line) -> bool {
     let placement = if line.variant.has_placements() { Placement::All } else { Placement::Leader };
     line.load() == Load::new(Workload::Pairs, 64, placement) && line.variant.locks_per_call() == 1
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use holdfast_bench::Measurement;
+
+    use super::*;
+    use crate::variant::Variant;
+
+    #[test]
+    fn spread_clients_are_drawn_where_a_system_has_a_choice_and_pipelines_are_not() {
+        let second = Duration::from_secs(1);
+        let mut record = Record::default();
+        for (variant, placement, operations) in [
+            (Variant::HoldfastRedis, Placement::Leader, 7_000),
+            (Variant::HoldfastRedis, Placement::All, 5_100),
+            (Variant::HoldfastRedisPipelined, Placement::All, 1_500),
+            (Variant::Redlock, Placement::Leader, 6_900),
+        ] {
+            let run = Measurement {
+                operations,
+                elapsed: second,
+                latency: None,
+                served: Default::default(),
+                failures: Default::default(),
+                cpu: Default::default(),
+            };
+            record.add_run(
+                variant,
+                placement,
+                Load::new(Workload::Pairs, 64, placement).plan(second, second),
+                1,
+                run,
+            );
+        }
+        let chart = render(&record);
+        let texts = [">Holdfast, Redis port<", ">5,100<", ">6,900<", ">7,000<", "pipelines"];
+        assert_eq!(texts.map(|text| chart.contains(text)), [true, true, true, false, false], "{chart}");
+    }
+}

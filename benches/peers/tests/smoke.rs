@@ -53,18 +53,17 @@ fn a_run_is_measured_saved_and_shown() {
 }
 
 #[test]
-fn the_redis_port_is_measured_and_drawn() {
+fn the_redis_port_is_measured_through_all_nodes() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("run.json");
-    let options = ["--loads=pairs:64:all,reads:2", "--rounds=1", "--seconds=1", "--warm-up-seconds=0"];
+    let options = ["--loads=pairs:3:all,reads:2", "--rounds=1", "--seconds=1", "--warm-up-seconds=0"];
     let files = ["--folder", text(folder.path()), "--save", text(&file)];
     let table = succeeds(&[&["run", "--peers=holdfast-redis", &holdfast()], &options[..], &files].concat());
     assert!(table.contains("refused takes") && table.contains("pipelines of 16"), "{table}");
     assert!(table.contains("| Holdfast, Redis port, spread |"), "{table}");
     assert!(table.contains("servers' processor time") && table.contains("the generator's share"), "{table}");
     assert!(!table.contains("failed"), "{table}");
-    let chart = succeeds(&["chart", text(&file)]);
-    assert!(chart.contains(">Holdfast, Redis port</text>") && !chart.contains("pipelines"), "{chart}");
+    assert!(succeeds(&["chart", text(&file)]).starts_with("<svg"));
 }
 
 #[test]
