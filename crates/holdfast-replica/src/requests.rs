@@ -8,6 +8,7 @@ pub(crate) mod checks;
 pub(crate) mod cluster_health;
 pub(crate) mod cluster_status;
 pub(crate) mod components;
+mod forwarded;
 pub(crate) mod history;
 pub(crate) mod inbound_rpc;
 pub(crate) mod keys;

@@ -387,7 +387,7 @@ impl Op {
     }
 
     /// The attempt, if the command acquires one lock.
-    pub(crate) fn acquire(&self) -> Option<&Acquire> {
+    pub fn acquire(&self) -> Option<&Acquire> {
         match self.without_caller() {
             Self::Acquire(acquire) | Self::AcquireShare(acquire, _) | Self::AcquireInSession(acquire, ..) => {
                 Some(acquire)

@@ -21,7 +21,7 @@ use std::time::Duration;
 use openraft_rt::Instant as _;
 
 use self::in_flight::BatchSlots;
-pub(crate) use self::in_flight::{REGULAR_SLOTS, Slot};
+pub(crate) use self::in_flight::Slot;
 pub(crate) use self::slow_disk::SlowDisk;
 use crate::propose::queue::{Mode, Pending};
 use crate::runtime::env::Runtime;
@@ -128,5 +128,5 @@ impl<R: Runtime> BatchPolicy<R> {
 }
 
 fn may_linger<R: Runtime>(pending: &Pending<R>) -> bool {
-    matches!(pending.mode, Mode::Linger)
+    matches!(pending.mode, Mode::Linger | Mode::Forwarded { may_linger: true })
 }

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
-use holdfast_core::{Answer, EncodedOp, Outcome, Rejection};
+use holdfast_core::{Answer, Outcome, Rejection};
 use openraft_rt::{Instant as _, Select2};
+use tokio::sync::oneshot;
 
 use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
 use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::{Dispatcher, Effect};
 use crate::propose::error::Unanswered;
-use crate::propose::queue::{NOT_IN_TIME, Pending, Proposals, Reply, set_sent_to, within_deadlines};
+use crate::propose::queue::{NOT_IN_TIME, Pending, Reply, set_sent_to, within_deadlines};
 use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::metrics::ForwardOutcome;
@@ -99,18 +100,10 @@ impl<R: Runtime> Dispatcher<R> {
     }
 }
 
-/// The leader's side: proposes forwarded commands and collects their outcomes.
-pub(crate) async fn serve<R: Runtime>(proposals: &Proposals<R>, call: ProposeCall) -> ProposeReply {
-    let timeout = Duration::from_millis(call.timeout_ms);
-    // Enqueue all before awaiting any, so that they share a batch.
-    let replies: Vec<_> = call
-        .ops
-        .into_iter()
-        .map(|op: EncodedOp| match op.decode() {
-            Ok(decoded) => proposals.take_forwarded(op, decoded.since(), timeout),
-            Err(error) => Err(Unanswered::NoLeader(error.to_string())),
-        })
-        .collect();
+/// The leader's side: waits for the outcomes of forwarded commands.
+pub(crate) async fn collect<R: Runtime>(
+    replies: Vec<Result<oneshot::Receiver<Reply<R>>, Unanswered>>,
+) -> ProposeReply {
     let mut answers = Vec::with_capacity(replies.len());
     let mut left = LONG_ANSWERS_BYTES_MAX;
     for enqueued in replies {

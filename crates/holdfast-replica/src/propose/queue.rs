@@ -35,7 +35,7 @@ pub(crate) enum Mode {
     /// It may wait briefly for other commands.
     Linger,
     /// It came from a follower, and is never forwarded again.
-    Forwarded,
+    Forwarded { may_linger: bool },
     /// Only this node may put it into the log, and only while it leads in this term.
     OnlyIn(u64),
 }
@@ -69,7 +69,7 @@ pub(crate) struct Reply<R: Runtime> {
 
 impl<R: Runtime> Pending<R> {
     pub(super) fn is_forwarded(&self) -> bool {
-        matches!(self.mode, Mode::Forwarded)
+        matches!(self.mode, Mode::Forwarded { .. })
     }
 
     pub(super) fn is_withdrawn(&self) -> bool {
@@ -210,18 +210,8 @@ impl<R: Runtime> Proposals<R> {
         }
     }
 
-    /// Takes commands that another node has forwarded.
-    pub(crate) fn take_forwarded(
-        &self,
-        op: EncodedOp,
-        min_version: ClusterVersion,
-        timeout: Duration,
-    ) -> Result<oneshot::Receiver<Reply<R>>, Unanswered> {
-        self.enqueue(op, min_version, timeout, Mode::Forwarded)
-    }
-
     /// Every command passes here. One that needs a newer cluster version than the applied one is refused.
-    fn enqueue(
+    pub(crate) fn enqueue(
         &self,
         op: EncodedOp,
         min_version: ClusterVersion,

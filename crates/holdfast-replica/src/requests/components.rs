@@ -133,6 +133,16 @@ impl<R: Runtime> Components<R> {
         self.proposals.propose_with(op, deadline.saturating_duration_since(R::Instant::now()), mode).await
     }
 
+    /// Whether the command will wait behind others, as far as this node knows. It may then [linger](Mode::Linger).
+    pub(crate) fn will_only_queue(&self, op: &Op) -> bool {
+        let (lock, wait) = match (op.without_caller(), op.acquire()) {
+            (Op::AcquireMany(many), _) => (&many.items.first().place.lock, many.wait),
+            (_, Some(acquire)) => (&acquire.lock, acquire.wait),
+            (_, None) => return false,
+        };
+        wait.ms() > 0 && self.consensus.machine.read(|state| state.table.is_waited_for(lock))
+    }
+
     /// Waits until this node has applied a read index. Returns the leader's cluster time.
     pub(crate) async fn read_now(&self) -> Result<ClusterTime, Unanswered> {
         let reached = async {

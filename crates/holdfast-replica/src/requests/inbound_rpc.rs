@@ -10,9 +10,7 @@ use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use openraft::storage::Snapshot;
 use openraft_rt::Instant as _;
 
-use crate::network::messages::{self, ClaimCall, OperateCall, ProposeCall, ProposeReply, ReadIndexReply};
-use crate::propose::batch_policy::REGULAR_SLOTS;
-use crate::propose::forward;
+use crate::network::messages::{self, ClaimCall, OperateCall, ProposeCall, ReadIndexReply};
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::network::{ChunkCall, ChunkReply};
@@ -163,11 +161,7 @@ impl<R: Runtime> Service<R> {
 
     async fn propose(&self, from: NodeId, body: Bytes) -> Bytes {
         let Some(call) = messages::decode::<ProposeCall>(&body) else { return MALFORMED };
-        // The client may read from the follower next, so the commit is sent to it without delay.
-        let last = self.inner.storage.log.last().map_or(0, |last| last.index);
-        self.inner.effects.pacing.request_commit_push(from, last + u64::from(REGULAR_SLOTS) + 1);
-        let reply: ProposeReply = forward::serve(&self.inner.proposals, call).await;
-        messages::encode(&reply)
+        messages::encode(&self.inner.serve_forwarded(from, call).await)
     }
 
     /// `vote` is the caller's. Older versions send an empty body.

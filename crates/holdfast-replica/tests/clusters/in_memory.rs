@@ -33,7 +33,8 @@ pub(crate) struct Port {
     pub(crate) delays_replies: watch::Sender<bool>,
     /// Added to every reply.
     pub(crate) round_trip: watch::Sender<Duration>,
-    /// Of all appends that were sent to this node.
+    /// The appends that were sent to this node, and their bytes.
+    pub(crate) appends: AtomicUsize,
     pub(crate) append_bytes: AtomicUsize,
 }
 
@@ -120,6 +121,7 @@ impl Transport for Network {
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let (from, port) = (self.from, self.ports[&to.node].clone());
         if kind == CallKind::Append {
+            port.appends.fetch_add(1, Ordering::Relaxed);
             port.append_bytes.fetch_add(body.len(), Ordering::Relaxed);
         }
         if kind == CallKind::TransferLeader && *port.dies_at_transfer.borrow() {

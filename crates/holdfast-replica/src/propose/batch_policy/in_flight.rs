@@ -11,7 +11,7 @@ use crate::runtime::env::Runtime;
 use crate::runtime::watch::Watched;
 
 /// Batches that are sent without delay.
-pub(crate) const REGULAR_SLOTS: u32 = 2;
+const REGULAR_SLOTS: u32 = 2;
 const SLOTS_MAX: u32 = 8;
 /// The round trip is the shortest of so many batches. A single stall then opens no slots.
 const SAMPLES: usize = 8;

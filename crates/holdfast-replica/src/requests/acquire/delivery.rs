@@ -129,9 +129,4 @@ impl<R: Runtime> AcquireCall<R> {
     pub(super) fn into_delivery(self) -> Delivery {
         Delivery(Box::new(self))
     }
-
-    /// Whether others wait for the lock already, as far as this node knows.
-    pub(super) fn has_waiters(&self) -> bool {
-        self.read(|table| table.is_waited_for(&self.lock))
-    }
 }

@@ -115,7 +115,7 @@ async fn start<R: Runtime, T: Target>(
 
 /// Returns the answer, and whether the command was proposed more than once.
 async fn propose<R: Runtime>(call: &AcquireCall<R>, op: &Op) -> Result<(Answer, bool), CallFailure> {
-    let mode = if call.may_wait && call.has_waiters() { Mode::Linger } else { Mode::Immediate };
+    let mode = if call.inner.will_only_queue(op) { Mode::Linger } else { Mode::Immediate };
     let Reply { outcome, is_repeated, .. } = call.inner.admit_and_propose(op, mode).await?;
     let decided = outcome?;
     let answer = decided?;
