@@ -81,7 +81,6 @@ impl Sandbox {
     pub(crate) fn run(&self, script: &Script, eval: &Eval, host: ScriptHost, limit: Duration) -> Run {
         self.context.begin(Context { host, protocol: Protocol::Resp2, failed_line: None });
         self.budget.replace(Budget::start(limit));
-        self.limit_memory(self.lua.used_memory() + MEMORY_BYTES_MAX);
         let returned = self.call(script, eval);
         self.limit_memory(0);
         let Context { host, protocol, failed_line } = self.context.end();
@@ -102,15 +101,19 @@ impl Sandbox {
         Run { end, time }
     }
 
-    /// Returns what the script returned, or what it threw.
+    /// Sets the limit of memory. Returns what the script returned, or what it threw.
     fn call(&self, script: &Script, eval: &Eval) -> Result<Value, Value> {
         let list = |items: &[Bytes]| {
             let table = self.lua.create_table_with_capacity(items.len(), 0)?;
             items.iter().try_for_each(|item| table.raw_push(self.lua.create_string(item)?))?;
             mlua::Result::Ok(table)
         };
+        let memory_max = self.lua.used_memory() + MEMORY_BYTES_MAX;
         let called = self.function_of(script).and_then(|function| {
-            self.xpcall.call((function, &self.note_line, list(&eval.keys)?, list(&eval.arguments)?))
+            // Under a limit, mlua guards each allocation with a call of its own. A command is far smaller than the limit.
+            let arguments = (function, &self.note_line, list(&eval.keys)?, list(&eval.arguments)?);
+            self.limit_memory(memory_max);
+            self.xpcall.call(arguments)
         });
         match called {
             Ok((true, value)) => Ok(value),
