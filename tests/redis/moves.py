@@ -55,9 +55,7 @@ class Move(Holdfast):
     def run(self, *arguments, via=None):
         """Runs the program with the nodes of these indexes as its endpoints."""
         endpoints = ",".join(f"http://{self.http[index]}" for index in via or range(3))
-        return subprocess.run(
-            [BINARY, *arguments, "--endpoints", endpoints, "--timeout=40s"], capture_output=True, text=True
-        )
+        return subprocess.run([BINARY, *arguments, "--endpoints", endpoints], capture_output=True, text=True)
 
     def does(self, *arguments, via=None):
         done = self.run(*arguments, "--json", via=via)

@@ -153,6 +153,9 @@ def test_a_forgotten_instance_is_found_and_keeps_its_fences_in_a_hand_back(move,
     old.pipeline().expire("lock:2", 600).incr("lock:other").execute()
     move.wait_for_problem('"lock:other"')
     assert '"lock:2"' not in move.status()["problems"][0]
+    old.pipeline().persist("lock:2").incr("lock:third").execute()
+    move.wait_for_problem('"lock:third"')
+    assert '"lock:2"' not in move.status()["problems"][0]
     leader = move.leader_index()
     assert move.metric(leader, "holdfast_redis_upstream_stray_writes_total") > 0
     assert move.metric(leader, 'holdfast_warning{about="redis_stray_writes"}') == 1

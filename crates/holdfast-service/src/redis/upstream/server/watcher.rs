@@ -58,16 +58,14 @@ struct Seen {
 }
 
 impl Seen {
-    fn earliest_end(&self) -> Duration {
-        self.digest.ttl.map_or(Duration::MAX, |ttl| self.at.start + ttl)
-    }
-
     fn latest_end(&self) -> Duration {
         self.digest.ttl.map_or(Duration::MAX, |ttl| self.at.end + ttl + CLOCK_TOLERANCE)
     }
 
+    /// Only a later deadline is a renewal. Operators shorten and remove TTLs.
     fn is_same_as(&self, before: &Self) -> bool {
-        self.digest.hash == before.digest.hash && self.earliest_end() <= before.latest_end()
+        let is_renewed = self.digest.ttl.is_some_and(|ttl| self.at.start + ttl > before.latest_end());
+        self.digest.hash == before.digest.hash && !is_renewed
     }
 }
 
