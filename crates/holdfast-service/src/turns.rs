@@ -20,7 +20,7 @@ pub(crate) struct Turns {
     queues: parking_lot::Mutex<HashMap<u64, Weak<Mutex<()>>>>,
 }
 
-/// The right to compute, until it is dropped. Nobody keeps it until the network answers.
+/// The right to compute, until it is dropped. No job keeps it until the network answers.
 pub(crate) struct Turn {
     next_start: OwnedMutexGuard<Option<Instant>>,
     _places: Vec<OwnedMutexGuard<()>>,

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use holdfast_access::Need;
 use holdfast_core::work;
 use holdfast_redis::{Access, ErrorKind, REPLY_BYTES_MAX, Reply};
-use holdfast_replica::requests::{Consistency, KeyCall};
+use holdfast_replica::requests::{Consistency, KeyCall, Unanswered};
 use tokio::time::{Instant, timeout_at};
 
 use super::channels::{Subscriber, Topic};
@@ -119,15 +119,17 @@ impl RedisService {
         pattern: &[u8],
     ) -> Result<BTreeSet<Vec<u8>>, Reply> {
         self.metrics().count_heavy();
-        let queue = [call.caller_name().unwrap_or_default(), "pubsub"];
-        let turn =
-            self.heavy_turn(&queue, deadline).await.map_err(|overloaded| reply_of(&overloaded.into()))?;
+        let caller = call.caller_name().unwrap_or_default();
+        let refusal = |overloaded: Unanswered| reply_of(&overloaded.into());
+        let at_members = self.turn_at_members(caller, deadline).await.map_err(refusal)?;
+        let here = self.heavy_turn(&[caller, "pubsub"], deadline).await.map_err(refusal)?;
         let begun = Instant::now();
         let own = self.channels.names(topic, pattern);
-        // The turn also paces the other members. It covers the most work that they can have, and no wait beyond that.
+        here.end_with_pause(begun.elapsed());
+        // The next listing waits for the most work that the members can have, and no longer.
         let mut others = pin!(self.peers.names(topic, pattern));
         let early = timeout_at(begun + time_of_work(work::MAX), &mut others).await;
-        turn.end_with_pause(begun.elapsed().min(time_of_work(work::MAX)));
+        at_members.end_with_pause(begun.elapsed().min(time_of_work(work::MAX)));
         let others = match early {
             Ok(answers) => answers,
             Err(_) => others.await,

@@ -18,9 +18,13 @@ use crate::turns::{Turn, Turns, time_of_work};
 /// A job with larger replies is no renewal, whatever it has read.
 const RENEWAL_REPLY_BYTES_MAX: usize = 128 << 10;
 
-/// The turns of each [`Lane`].
 #[derive(Default)]
-pub(crate) struct HeavyTurns([Turns; 2]);
+pub(crate) struct HeavyTurns {
+    /// The turns of each [`Lane`].
+    lanes: [Turns; 2],
+    /// Paces the costly questions to other members. No job waits here.
+    of_members: Turns,
+}
 
 /// Jobs in different lanes never wait for each other.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,7 +92,7 @@ impl RedisService {
     }
 
     async fn turn_of(&self, job: &Job, lane: Lane, run: u32) -> Result<Turn, Unanswered> {
-        let turns = &self.heavy_turns.0[lane as usize];
+        let turns = &self.heavy_turns.lanes[lane as usize];
         let caller = job.call.caller_name().unwrap_or_default();
         if run > 1 {
             // At the end of a long queue, no job would get its second run in time.
@@ -105,13 +109,18 @@ impl RedisService {
         let with_room = async {
             loop {
                 self.unread.room().await;
-                let turn = self.heavy_turns.0[Lane::Other as usize].wait(queue).await;
+                let turn = self.heavy_turns.lanes[Lane::Other as usize].wait(queue).await;
                 if !self.unread.is_full() {
                     return turn;
                 }
             }
         };
         self.in_time(deadline, with_room).await
+    }
+
+    /// Waits until the other members may be asked for costly work again.
+    pub(crate) async fn turn_at_members(&self, caller: &str, deadline: Instant) -> Result<Turn, Unanswered> {
+        self.in_time(deadline, self.heavy_turns.of_members.wait(&[caller])).await
     }
 
     /// Leaves time for the run and its commit.

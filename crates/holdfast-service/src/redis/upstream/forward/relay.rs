@@ -17,7 +17,7 @@ use crate::redis::connection::liveness::ClientLiveness;
 use crate::redis::errors::within;
 use crate::redis::upstream::server::{Command, Fault, Link, command, digests_command, parse_digests};
 
-/// Beyond so many bytes, a batch reads its replies in its turn, like a heavy job.
+/// Beyond so many bytes, a batch waits until the node has room for its replies, like a heavy job.
 const LIGHT_BYTES: usize = 128 << 10;
 /// The most bytes of all replies to a batch.
 const BATCH_BYTES_MAX: usize = 16 << 20;
@@ -170,20 +170,17 @@ impl Router<'_> {
         link.send(commands).await?;
         let mut replies = Vec::with_capacity(count);
         let mut room = LIGHT_BYTES;
-        let mut turn = None;
+        let mut memory = None;
         while replies.len() < count {
             match link.receive(room).await {
                 Ok(reply) => {
                     room = room.saturating_sub(reply.size());
                     replies.push(reply);
                 }
-                Err(Fault::Reply(ReplyError::TooLarge(_))) if turn.is_none() => {
-                    turn = Some(
-                        self.redis
-                            .heavy_turn(&["upstream"], deadline)
-                            .await
-                            .map_err(|busy| Fault::Unusable(busy.to_string()))?,
-                    );
+                Err(Fault::Reply(ReplyError::TooLarge(_))) if memory.is_none() => {
+                    let turn = self.redis.heavy_turn(&["upstream"], deadline).await;
+                    let _turn = turn.map_err(|busy| Fault::Unusable(busy.to_string()))?;
+                    memory = Some(self.redis.unread().reserve(BATCH_BYTES_MAX));
                     room = BATCH_BYTES_MAX;
                 }
                 Err(fault) => return Err(fault),
