@@ -18,17 +18,28 @@ fail() {
   exit 1
 }
 
-build() {
-  say 'building'
-  cargo build --quiet --profile dist --locked -p bench-peers -p holdfast
+# Sets HOLDFAST_BIN, by default to the program that the packages contain.
+build_program() {
+  if [[ -z ${HOLDFAST_BIN:-} ]]; then
+    say 'building the program'
+    HOLDFAST_BIN=$TARGET/holdfast-static
+    scripts/build-static dist "$HOLDFAST_BIN"
+  fi
+  HOLDFAST_BIN=$(realpath -e "$HOLDFAST_BIN")
 }
 
-generator() { "${BENCH_GENERATOR:-$TARGET/dist/bench-peers}" "$@"; }
+build_generator() {
+  [[ -z ${BENCH_GENERATOR:-} ]] || return 0
+  say 'building the load generator'
+  cargo build --quiet --release --locked -p bench-peers
+}
 
-# Sets HOLDFAST_BIN, and WORK to a folder that is removed at exit.
+generator() { "${BENCH_GENERATOR:-$TARGET/release/bench-peers}" "$@"; }
+
+# Builds both, and sets WORK to a folder that is removed at exit.
 prepare() {
-  [[ -n ${HOLDFAST_BIN:-} && -n ${BENCH_GENERATOR:-} ]] || build
-  HOLDFAST_BIN=$(realpath -e "${HOLDFAST_BIN:-$TARGET/dist/holdfast}")
+  build_program
+  build_generator
   mkdir -p "$TARGET" "$CACHE"
   WORK=$(mktemp -d "$TARGET/bench.XXXXXX")
   trap 'rm -rf --one-file-system "$WORK"' EXIT
