@@ -76,13 +76,22 @@ async fn an_endless_script_is_stopped_wherever_it_hides() {
         "while true do end",
         "while true do pcall(function() while true do end end) end",
         "local function spin() while true do end end while true do xpcall(spin, spin) end",
-        "while true do redis.pcall('get', KEYS[1]) end",
         "return string.find(string.rep('a', 60), string.rep('a*', 40) .. 'b')",
         "local a, t = string.rep('a', 2e5), {} local b = a .. 'b' for i = 1, 2e4 do t[i] = i % 3 == 0 and a or b end\n\
          while true do table.sort(t) end",
         "return tostring(setmetatable({}, {__tostring = function() while true do end end}))",
     ];
     Client::new().fails(&scripts.map(|text| (text, OUT_OF_TIME))).await;
+}
+
+/// The machine's speed decides whether its time or its work runs out first.
+#[tokio::test]
+async fn an_endless_loop_of_commands_is_stopped() {
+    let mut client = Client::new();
+    let reply = client.eval("while true do redis.pcall('get', KEYS[1]) end").await;
+    assert!(format!("{reply:?}").contains("was stopped and changed nothing"), "{reply:?}");
+    client.draft = Client::new().draft;
+    assert_eq!(client.eval("return 1").await, Reply::Integer(1));
 }
 
 #[tokio::test]
