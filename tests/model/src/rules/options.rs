@@ -61,17 +61,14 @@ impl Model {
         if other.is_some_and(|other| other < first) {
             return false;
         }
-        self.done.retain(|done| done.until > first);
-        let mut over: Vec<_> = self.delays.iter().map(|delay| delay.lock.clone()).collect();
-        over.sort_unstable();
-        over.retain(|lock| self.delay_of(lock) == Some(first));
-        match over.first() {
-            Some(lock) => {
-                self.delays.retain(|delay| delay.lock != *lock);
-                self.grant_next(lock);
-            }
-            None => self.delays.retain(|delay| delay.until > first),
-        }
+        let delayed = self.delays.iter().map(|delay| &delay.lock);
+        let of_delay = delayed.filter(|lock| self.delay_of(lock) == Some(first)).min();
+        let of_period = self.done.iter().filter(|done| done.until == first).map(|done| &done.lock).min();
+        let lock = of_delay.or(of_period).expect("one of them ends first").clone();
+        self.delays.retain(|delay| delay.lock != lock || delay.until > first);
+        self.done.retain(|done| done.lock != lock || done.until > first);
+        // A period keeps nobody out, but a waiter may have become absent.
+        self.grant_next(&lock);
         true
     }
 
