@@ -3,8 +3,8 @@
 use holdfast_core::planted::{Bug, plant};
 use holdfast_simulation::{Plan, Profile, simulate};
 
-/// Most seeds that a bug may take.
-const SEEDS_MAX: u64 = 200;
+/// Most seeds that a bug may take. A rare one shows in about one of a hundred, and each change of timing draws them anew.
+const SEEDS_MAX: u64 = 1_000;
 
 macro_rules! found {
     ($($test:ident: $bug:ident in $profile:ident;)*) => {
