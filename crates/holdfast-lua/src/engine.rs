@@ -9,6 +9,7 @@
 //! So a renewal never waits behind a script that is known to run away.
 
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -93,7 +94,7 @@ impl Engine {
     pub async fn eval(
         &self,
         script: &Script,
-        eval: &Eval,
+        eval: &Arc<Eval>,
         draft: &mut Draft,
         environment: &Environment,
         caller: Option<&str>,
@@ -163,7 +164,7 @@ fn stopped(script: &Script, why: &str) -> Outcome {
 
 struct ScriptJob<'a> {
     script: &'a Script,
-    eval: &'a Eval,
+    eval: &'a Arc<Eval>,
     draft: &'a mut Draft,
     caller: &'a str,
     environment: &'a Environment,
@@ -178,8 +179,11 @@ impl ScriptJob<'_> {
         is_wanted: impl FnOnce(&Script) -> bool + Send + 'static,
     ) -> Option<Run> {
         let script = self.script.clone();
-        let eval = Eval { read_only: self.eval.read_only || script.is_read_only(), ..self.eval.clone() };
-        let host = ScriptHost::new(self.draft.fork(), self.environment.clone(), &eval);
+        let eval = self.eval.clone();
+        let mut host = Box::new(ScriptHost::new(self.draft.fork(), self.environment.clone(), &eval));
+        if script.is_read_only() {
+            host.refuse_writes();
+        }
         let work = move |sandbox: &Sandbox| {
             let run = is_wanted(&script).then(|| sandbox.run(&script, &eval, host, budget))?;
             script.set_quick(matches!(run.end, End::Finished(..)) && run.time < SHORT_BUDGET);

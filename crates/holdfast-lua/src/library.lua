@@ -59,16 +59,16 @@ local function failure(message)
   return { err = "ERR " .. message }
 end
 
-local function try_command(...)
-  if select("#", ...) > command_parts_max then
-    return failure("the command has more than " .. command_parts_max .. " parts: send several commands")
-  end
-  return command(...)
+local function too_many_parts()
+  return failure("the command has more than " .. command_parts_max .. " parts: send several commands")
 end
-redis.pcall = try_command
+
+function redis.pcall(...)
+  return if select("#", ...) > command_parts_max then too_many_parts() else command(...)
+end
 
 function redis.call(...)
-  local reply = try_command(...)
+  local reply = if select("#", ...) > command_parts_max then too_many_parts() else command(...)
   if type(reply) == "table" and reply.err then
     error(reply)
   end

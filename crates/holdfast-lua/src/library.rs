@@ -12,7 +12,7 @@ use crate::{convert, json};
 
 /// The state of the run in progress.
 pub(crate) struct Context {
-    pub(crate) host: ScriptHost,
+    pub(crate) host: Box<ScriptHost>,
     /// What `redis.setresp` chose. It decides the conversions, whatever the client speaks.
     pub(crate) protocol: Protocol,
     pub(crate) failed_line: Option<usize>,
@@ -64,6 +64,8 @@ pub(crate) fn globals(lua: &Lua, context: &SharedContext) -> mlua::Result<Table>
     };
     native.set("set_protocol", lua.create_function(set_protocol)?)?;
 
-    let compiler = Compiler::new().set_optimization_level(0);
+    // No script reaches the real globals, so the library may call their functions directly.
+    lua.globals().set_safeenv(true);
+    let compiler = Compiler::new().set_optimization_level(1);
     lua.load(include_str!("library.lua")).set_name("@library").set_compiler(compiler).call(native)
 }

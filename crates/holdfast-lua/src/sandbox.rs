@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_redis::{ErrorReply, Eval, Protocol, Reply, ScriptHost};
 use mlua::chunk::ChunkMode;
-use mlua::{Function, Lua, LuaOptions, StdLib, Table, Value, VmState};
+use mlua::{Function, Lua, LuaOptions, LuaString, StdLib, Table, Value, VmState};
 
 use crate::budget::Budget;
 use crate::convert;
@@ -78,7 +78,7 @@ impl Sandbox {
         Ok(Self { lua, globals, xpcall, note_line, context, budget, loaded: RefCell::default(), empty_bytes })
     }
 
-    pub(crate) fn run(&self, script: &Script, eval: &Eval, host: ScriptHost, limit: Duration) -> Run {
+    pub(crate) fn run(&self, script: &Script, eval: &Eval, host: Box<ScriptHost>, limit: Duration) -> Run {
         self.context.begin(Context { host, protocol: Protocol::Resp2, failed_line: None });
         self.budget.replace(Budget::start(limit));
         let returned = self.call(script, eval);
@@ -88,11 +88,11 @@ impl Sandbox {
         let is_spent = self.budget.borrow_mut().is_spent();
         let end = match returned {
             // The draft tells which limit it was.
-            _ if host.has_exceeded_limit() => End::Finished(Reply::Null, Box::new(host)),
+            _ if host.has_exceeded_limit() => End::Finished(Reply::Null, host),
             _ if is_spent => End::OutOfTime,
-            Ok(value) => End::Finished(convert::to_reply(&value, protocol), Box::new(host)),
+            Ok(value) => End::Finished(convert::to_reply(&value, protocol), host),
             Err(error) if is_out_of_memory(&error) => End::OutOfMemory,
-            Err(error) => End::Finished(failure(&error, script, failed_line), Box::new(host)),
+            Err(error) => End::Finished(failure(&error, script, failed_line), host),
         };
         let time = self.budget.borrow_mut().used();
         if self.lua.used_memory() > self.empty_bytes + GARBAGE_BYTES_MAX {
@@ -103,11 +103,7 @@ impl Sandbox {
 
     /// Sets the limit of memory. Returns what the script returned, or what it threw.
     fn call(&self, script: &Script, eval: &Eval) -> Result<Value, Value> {
-        let list = |items: &[Bytes]| {
-            let table = self.lua.create_table_with_capacity(items.len(), 0)?;
-            items.iter().try_for_each(|item| table.raw_push(self.lua.create_string(item)?))?;
-            mlua::Result::Ok(table)
-        };
+        let list = |items: &[Bytes]| self.lua.create_sequence_from(items.iter().map(LuaString::wrap));
         let memory_max = self.lua.used_memory() + MEMORY_BYTES_MAX;
         let called = self.function_of(script).and_then(|function| {
             // Under a limit, mlua guards each allocation with a call of its own. A command is far smaller than the limit.

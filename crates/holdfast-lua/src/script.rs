@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 use holdfast_redis::Reply;
 use mlua::chunk::Compiler;
+use sha1::{Digest, Sha1};
 
 /// The longest text of a script.
 pub const SCRIPT_BYTES_MAX: usize = 16 * 1_024;
@@ -71,7 +72,7 @@ impl Script {
 
 /// The SHA-1 of `bytes`, in lower case.
 pub fn sha1_hex(bytes: &[u8]) -> String {
-    sha1_smol::Sha1::from(bytes).digest().to_string()
+    format!("{:x}", Sha1::digest(bytes))
 }
 
 /// Reads a first line like `#!lua flags=no-writes`. Returns whether it forbids writes, and the text from its line break on.

@@ -34,7 +34,7 @@ impl Client {
         let source = Source::Text(script.text().clone());
         let eval =
             Eval { source, keys: vec!["lock".into()], arguments: vec![argument.into()], read_only: false };
-        self.engine.eval(script, &eval, &mut self.draft, &self.environment, None).await.reply
+        self.engine.eval(script, &eval.into(), &mut self.draft, &self.environment, None).await.reply
     }
 
     async fn eval(&mut self, text: &str) -> Reply {
@@ -116,6 +116,7 @@ async fn work_that_cannot_be_interrupted_is_refused_before_it_starts() {
             (&format!("{huge}return redis.call('echo', s)"), "more than 65536 bytes"),
             (&format!("{huge}local t = {{}} for i = 1, 99 do t[i] = s end return t"), "script's reply"),
             ("return redis.call('del', unpack({}, 1, 2000))", "more than 1024 parts"),
+            ("return redis.pcall('del', unpack({}, 1, 2000))", "more than 1024 parts"),
             ("return unpack({}, 1, 1e8)", "too many results"),
             ("local t = {} t[1] = t return t", "script's reply"),
             ("local t = {} for i = 1, 50 do t = {t, t} end return t", "script's reply"),

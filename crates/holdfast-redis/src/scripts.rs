@@ -72,6 +72,11 @@ impl ScriptHost {
         Self { draft, environment, read_only: eval.read_only, unknown_command: None }
     }
 
+    /// For a script whose first line says that it does not write.
+    pub fn refuse_writes(&mut self) {
+        self.read_only = true;
+    }
+
     /// Answers a `redis.call`.
     pub fn call(&mut self, parts: &[Bytes]) -> Reply {
         let Some(name) = parts.first() else {

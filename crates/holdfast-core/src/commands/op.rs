@@ -370,6 +370,14 @@ impl Op {
         }
     }
 
+    /// Its bytes in the log.
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        /// Most commands fit, so the buffer seldom grows.
+        const USUAL_BYTES: usize = 256;
+        let encoded = postcard::to_extend(self, Vec::with_capacity(USUAL_BYTES));
+        encoded.expect("operations contain nothing that postcard cannot encode")
+    }
+
     /// The command inside an [`Op::AsCaller`], or else the command itself.
     pub fn without_caller(&self) -> &Self {
         match self {
@@ -424,7 +432,7 @@ pub enum Run {
 
 /// Encodes the command inside [`Op::AsCaller`] as a byte string, so that decoding can refuse nesting before it recurses.
 mod inner_op {
-    use serde::{de, ser};
+    use serde::de;
 
     use super::{Deserialize, Deserializer, Op, Serializer};
 
@@ -432,7 +440,7 @@ mod inner_op {
     const AS_CALLER: u32 = 27;
 
     pub(super) fn serialize<S: Serializer>(op: &Op, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(&postcard::to_stdvec(op).map_err(ser::Error::custom)?)
+        serializer.serialize_bytes(&op.encode())
     }
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<Op>, D::Error> {

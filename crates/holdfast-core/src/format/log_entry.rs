@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::commands::op::{Batch, Op};
 use crate::time::units::ClusterTime;
+use crate::transactions::key::Blob;
 
 /// The number of the last variant of [`Op`] in the encoding.
 const LAST_KIND: u32 = 34;
@@ -11,15 +12,12 @@ const LAST_KIND: u32 = 34;
 /// An encoded command. The receiving node encodes it once, and the leader copies the bytes into the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct EncodedOp(Vec<u8>);
+pub struct EncodedOp(Blob);
 
 impl EncodedOp {
     /// Encodes an operation.
     pub fn new(op: &Op) -> Self {
-        /// Most commands fit, so the buffer seldom grows.
-        const USUAL_BYTES: usize = 256;
-        let encoded = postcard::to_extend(op, Vec::with_capacity(USUAL_BYTES));
-        Self(encoded.expect("operations contain nothing that postcard cannot encode"))
+        Self(Blob::new(&op.encode()))
     }
 
     /// Size in bytes.
@@ -163,8 +161,18 @@ mod tests {
         bytes.extend(postcard::to_stdvec(&(LAST_KIND + 1, "whatever it says")).unwrap());
         assert_eq!(Batch::decode(&bytes), Err(DecodeError::Kind(LAST_KIND + 1)));
         let last = postcard::to_stdvec(&LAST_KIND).unwrap();
-        let is_known = EncodedOp(last).decode();
+        let is_known = EncodedOp(Blob::new(&last)).decode();
         assert_ne!(is_known, Err(DecodeError::Kind(LAST_KIND)));
+    }
+
+    /// Released nodes read a forwarded command as a `Vec<u8>`.
+    #[test]
+    fn a_forwarded_command_is_encoded_like_a_list_of_bytes() {
+        let bytes = Vec::from_iter(0..=u8::MAX);
+        let op = EncodedOp(Blob::new(&bytes));
+        let released = postcard::to_stdvec(&bytes).unwrap();
+        assert_eq!(postcard::to_stdvec(&op).unwrap(), released);
+        assert_eq!(postcard::from_bytes(&released), Ok(op));
     }
 
     /// Logs in the first format must stay readable.

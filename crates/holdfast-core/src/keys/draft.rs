@@ -35,7 +35,8 @@ pub(super) const FIRST_FENCE: Fence = Fence(Fence::MAX.0 + 1);
 /// The key space at one revision, with uncommitted effects. It shares its memory with the table.
 #[derive(Clone, Debug)]
 pub struct Draft {
-    pub(super) source: Source,
+    /// Shared with its forks.
+    pub(super) source: Arc<Source>,
     pub(super) overlay: Overlay,
     pub(super) steps: Vec<Step>,
     reads: BTreeMap<Key, Read>,
@@ -55,7 +56,7 @@ pub struct Draft {
 }
 
 /// The copy of the table that a draft starts from.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(crate) struct Source {
     pub(crate) version: ClusterVersion,
     pub(crate) entries: Entries,
@@ -142,7 +143,7 @@ impl Draft {
         let bytes = source.bytes;
         let version = source.revision + 1;
         Self {
-            source,
+            source: Arc::new(source),
             overlay: Overlay {
                 written: BTreeMap::new(),
                 bytes,

@@ -55,8 +55,8 @@ impl Draft {
 
     /// A counter that a script keeps by `GET` and `SET` is a take to the rules, but nobody holds it.
     fn stays_counter(&self, key: &Key) -> bool {
-        let was_counter = self.source.entries.get(key).is_some_and(|entry| entry.may_be_counter());
-        was_counter && self.entry(key).is_some_and(|entry| entry.may_be_counter())
+        let is_counter = self.entry(key).is_some_and(|entry| entry.may_be_counter());
+        is_counter && self.source.entries.get(key).is_some_and(|entry| entry.may_be_counter())
     }
 
     /// Whether the effects since the checkpoint may be a release or a renewal: they end or extend, and take nothing.

@@ -166,8 +166,8 @@ impl Entry {
     /// Whether it is a number, and no lock with a TTL. A counter that a script keeps by `GET` and `SET` is also a take.
     pub(crate) fn may_be_counter(&self) -> bool {
         let Value::String(bytes) = &self.value else { return false };
-        let is_number = str::from_utf8(bytes).is_ok_and(|text| text.parse::<i64>().is_ok());
-        is_number && (self.take.is_none() || self.lease.is_none())
+        let is_lease = self.take.is_some() && self.lease.is_some();
+        !is_lease && str::from_utf8(bytes).is_ok_and(|text| text.parse::<i64>().is_ok())
     }
 
     pub(crate) fn deadline(&self) -> Option<ClusterTime> {

@@ -242,7 +242,16 @@ impl fmt::Debug for Key {
 
 impl Serialize for Key {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (self.db(), self.name()).serialize(serializer)
+        (self.db(), AsBytes(self.name())).serialize(serializer)
+    }
+}
+
+/// A plain slice has the same encoding, but is written byte by byte.
+struct AsBytes<'a>(&'a [u8]);
+
+impl Serialize for AsBytes<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0)
     }
 }
 

@@ -48,7 +48,12 @@ impl Owner {
     /// The same label with this caller. Commands name their caller in [`crate::Op::AsCaller`] instead.
     #[must_use]
     pub fn with_caller(&self, caller: &CallerName) -> Self {
-        Self(format!("{self}{SEPARATOR}{caller}{SEPARATOR}").into())
+        let mut text = String::with_capacity(self.0.len() + caller.as_str().len() + 2);
+        for part in [self.as_str(), caller.as_str()] {
+            text.push_str(part);
+            text.push(SEPARATOR);
+        }
+        Self(text.into())
     }
 
     fn decode(text: &str) -> Result<Self, NameError> {

@@ -2,10 +2,15 @@
 
 /// Reads an integer in its one decimal form: no `+`, no spaces, no leading zeros.
 pub fn parse_integer(text: &[u8]) -> Option<i64> {
-    match text {
-        [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..] => str::from_utf8(text).ok()?.parse().ok(),
-        _ => None,
-    }
+    let (sign, digits) = match text {
+        [b'0'] | [b'1'..=b'9', ..] => (1, text),
+        [b'-', b'1'..=b'9', ..] => (-1, &text[1..]),
+        _ => return None,
+    };
+    digits.iter().try_fold(0_i64, |number, byte| {
+        let digit = i64::from(char::from(*byte).to_digit(10)?);
+        number.checked_mul(10)?.checked_add(sign * digit)
+    })
 }
 
 /// Reads a score or a timeout. Infinity must be spelled out, and NaN is refused.

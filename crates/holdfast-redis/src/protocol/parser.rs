@@ -222,10 +222,11 @@ impl Parser {
 
 /// Takes a line with a marker and an integer, if all of it is there.
 fn take_header(input: &mut BytesMut, invalid: ParseError) -> Result<Option<i64>, ParseError> {
-    let Some(end) = input.iter().take(HEADER_BYTES_MAX).position(|byte| *byte == b'\n') else {
+    let window = &input[..input.len().min(HEADER_BYTES_MAX)];
+    let Some(end) = window.iter().position(|byte| *byte == b'\n') else {
         return if input.len() < HEADER_BYTES_MAX { Ok(None) } else { Err(invalid) };
     };
-    let number = input[1..end].strip_suffix(b"\r").and_then(parse_integer).ok_or(invalid)?;
+    let number = window[1..end].strip_suffix(b"\r").and_then(parse_integer).ok_or(invalid)?;
     input.advance(end + 1);
     Ok(Some(number))
 }

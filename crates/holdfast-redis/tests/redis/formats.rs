@@ -33,8 +33,14 @@ fn a_line_break_in_an_error_cannot_begin_another_reply() {
 
 #[test]
 fn an_integer_has_one_spelling() {
-    assert_eq!(parse_integer(b"-9223372036854775808"), Some(i64::MIN));
-    for text in ["", "-", "-0", "+1", "01", " 1", "1 ", "1.0", "9223372036854775808"] {
+    for number in (0..64).flat_map(|shift| [i64::MIN >> shift, i64::MAX >> shift]) {
+        assert_eq!(parse_integer(number.to_string().as_bytes()), Some(number));
+    }
+    let too_large = ["9223372036854775808", "-9223372036854775809", "18446744073709551617"];
+    for text in ["", "-", "-0", "+1", "01", " 1", "1 ", "1.0", "1-", "1/", "1:", "1a", "1²"]
+        .into_iter()
+        .chain(too_large)
+    {
         assert_eq!(parse_integer(text.as_bytes()), None, "{text}");
     }
 }

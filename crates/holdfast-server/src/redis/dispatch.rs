@@ -25,9 +25,9 @@ impl ConnectionState<'_> {
     /// Finds the command. While the port forwards, the old Redis may have one that the port lacks.
     pub(super) fn request(&self, args: Vec<Bytes>) -> Result<Request, Reply> {
         match lookup(&args) {
-            Ok(command) => Ok(Request { command, args }),
+            Ok(command) => Ok(Request { command, args: args.into() }),
             Err(_) if find(&args[0]).is_none() && self.port.upstream.may_forward() => {
-                Ok(Request { command: &UNKNOWN_COMMAND, args })
+                Ok(Request { command: &UNKNOWN_COMMAND, args: args.into() })
             }
             Err(reply) => Err(reply),
         }

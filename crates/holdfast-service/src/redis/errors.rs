@@ -1,5 +1,6 @@
 //! The service's errors in the words that Redis clients read.
 
+use futures_util::TryFutureExt;
 use holdfast_api::latest::ErrorCode;
 use holdfast_redis::{ErrorKind, Reply};
 use holdfast_replica::requests::TransactFailure;
@@ -36,8 +37,13 @@ pub(super) fn error_of(failure: TransactFailure) -> ServiceError {
 }
 
 /// Awaits a step that has no effect.
-pub(super) async fn within<T>(deadline: Instant, step: impl Future<Output = T>) -> Result<T, Reply> {
-    timeout_at(deadline, step).await.map_err(|_| too_late())
+///
+/// An `async fn` would hold the step twice, and copy it.
+pub(super) fn within<T>(
+    deadline: Instant,
+    step: impl Future<Output = T>,
+) -> impl Future<Output = Result<T, Reply>> {
+    timeout_at(deadline, step).map_err(|_| too_late())
 }
 
 pub(super) fn too_late() -> Reply {

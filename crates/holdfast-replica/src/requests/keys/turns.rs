@@ -2,6 +2,7 @@
 //!
 //! Turns only save log entries. Conditions alone make transactions correct.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 
@@ -15,7 +16,8 @@ pub(crate) struct Turns(Mutex<Queues>);
 #[derive(Default)]
 struct Queues {
     last_ticket: u64,
-    tickets: BTreeMap<Key, BTreeSet<u64>>,
+    /// The keys for which some call is first, each with the tickets behind that call.
+    behind: BTreeMap<Key, BTreeSet<u64>>,
     /// The number of queues in which a ticket is not first yet, and who to tell.
     waiting: BTreeMap<u64, (usize, oneshot::Sender<()>)>,
 }
@@ -24,19 +26,27 @@ struct Queues {
 pub(crate) struct Turn<'a> {
     turns: &'a Turns,
     ticket: u64,
-    keys: BTreeSet<Key>,
+    keys: Vec<Key>,
 }
 
 impl Turns {
     /// Joins the queues. The receiver, if there is one, resolves when the turn has come.
-    pub(crate) fn join(&self, keys: BTreeSet<Key>) -> (Turn<'_>, Option<oneshot::Receiver<()>>) {
+    pub(crate) fn join(&self, mut keys: Vec<Key>) -> (Turn<'_>, Option<oneshot::Receiver<()>>) {
+        keys.sort_unstable();
+        keys.dedup();
         let mut queues = self.lock();
         queues.last_ticket += 1;
         let (ticket, mut behind) = (queues.last_ticket, 0);
         for key in &keys {
-            let queue = queues.tickets.entry(key.clone()).or_default();
-            behind += usize::from(!queue.is_empty());
-            queue.insert(ticket);
+            match queues.behind.entry(key.clone()) {
+                Entry::Vacant(free) => {
+                    free.insert(BTreeSet::new());
+                }
+                Entry::Occupied(mut queue) => {
+                    queue.get_mut().insert(ticket);
+                    behind += 1;
+                }
+            }
         }
         let ready = (behind > 0).then(|| {
             let (sender, ready) = oneshot::channel();
@@ -52,13 +62,16 @@ impl Turns {
 }
 
 impl Queues {
-    fn leave(&mut self, key: &Key, ticket: u64) {
-        let queue = self.tickets.get_mut(key).expect("the turn is in this queue");
-        queue.remove(&ticket);
-        match queue.first().copied() {
-            None => drop(self.tickets.remove(key)),
-            Some(next) if next > ticket => self.move_up(next),
-            Some(_) => {}
+    fn leave(&mut self, key: Key, ticket: u64) {
+        let Entry::Occupied(mut queue) = self.behind.entry(key) else {
+            unreachable!("the turn is in this queue")
+        };
+        let was_first = !queue.get_mut().remove(&ticket);
+        if was_first {
+            match queue.get_mut().pop_first() {
+                Some(next) => self.move_up(next),
+                None => drop(queue.remove()),
+            }
         }
     }
 
@@ -74,13 +87,22 @@ impl Drop for Turn<'_> {
     fn drop(&mut self) {
         let mut queues = self.turns.lock();
         queues.waiting.remove(&self.ticket);
-        self.keys.iter().for_each(|key| queues.leave(key, self.ticket));
+        self.keys.drain(..).for_each(|key| queues.leave(key, self.ticket));
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_call_that_writes_a_key_twice_does_not_wait_for_itself() {
+        let turns = Turns::default();
+        let (turn, ready) = turns.join([b"a", b"b", b"a"].map(|name| Key::new(0, name).unwrap()).into());
+        assert!(ready.is_none());
+        drop(turn);
+        assert!(turns.lock().behind.is_empty());
+    }
 
     #[test]
     fn a_turn_comes_when_all_earlier_writers_of_its_keys_have_left() {
@@ -99,6 +121,6 @@ mod tests {
         drop(both);
         assert!(second.try_recv().is_ok());
         drop(last);
-        assert!(turns.lock().tickets.is_empty() && turns.lock().waiting.is_empty());
+        assert!(turns.lock().behind.is_empty() && turns.lock().waiting.is_empty());
     }
 }

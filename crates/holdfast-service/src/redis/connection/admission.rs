@@ -150,8 +150,8 @@ impl RedisService {
     }
 
     fn context(&self, caller: &RedisCaller, command: &str) -> RequestContext {
-        let label = format!("redis {command}").into();
-        self.service.context(caller.client.clone(), format!("redis-{}", caller.connection), Some(label))
+        let label = ["redis ", command].concat().into();
+        self.service.context(caller.client.clone(), caller.request_id.clone(), Some(label))
     }
 }
 

@@ -1,6 +1,7 @@
 //! Who sends a command, and what it asks for.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,12 +23,21 @@ pub struct RedisCaller {
     /// Unique at this node.
     pub(crate) connection: u64,
     pub(crate) owner: Owner,
+    /// What logs and audit lines show for all its commands.
+    pub(crate) request_id: String,
 }
 
 impl RedisCaller {
     /// A new connection.
     pub fn new(client: Client, connection: u64) -> Self {
-        Self { db: 0, time_lost: Duration::ZERO, owner: owner_of("", client.address), client, connection }
+        Self {
+            db: 0,
+            time_lost: Duration::ZERO,
+            owner: owner_of("", client.address),
+            request_id: format!("redis-{connection}"),
+            client,
+            connection,
+        }
     }
 
     /// Sets the owner of its takes. An empty name removes it.
@@ -58,7 +68,7 @@ pub struct Request {
     /// Its row of the command table.
     pub command: &'static Command,
     /// Its name and its arguments.
-    pub args: Vec<Bytes>,
+    pub args: Arc<[Bytes]>,
 }
 
 impl Request {

@@ -1,5 +1,6 @@
 //! Runs commands that have arrived together on one draft, and commits them with one entry of the log.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -29,7 +30,7 @@ impl RedisService {
         let deadline = caller.deadline();
         let call = self.admit_as(caller, Operation::RunCommands, requests[0].command.name).await?;
         let check_of = |request: &Request| self.command_check(caller, request.command.name);
-        let commands = within(deadline, self.prepare(requests, call.caller_name(), check_of)).await?;
+        let commands = within(deadline, pin!(self.prepare(requests, call.caller_name(), check_of))).await?;
         let kind = JobKind::Batch { is_watching: !watches.is_empty() };
         let job = Arc::new(Job {
             call,

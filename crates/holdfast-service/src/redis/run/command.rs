@@ -18,7 +18,7 @@ use crate::redis::state::RedisService;
 pub(super) struct PreparedCommand {
     pub(super) request: Request,
     /// For `EVAL` and its variants.
-    pub(super) script: Option<Result<(CachedScript, Eval), Reply>>,
+    pub(super) script: Option<Result<(CachedScript, Arc<Eval>), Reply>>,
     pub(super) check: Option<Arc<CommandCheck>>,
     /// For `PUBLISH`: the subscribers at other nodes.
     receivers_elsewhere: i64,

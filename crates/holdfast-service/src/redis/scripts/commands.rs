@@ -1,5 +1,7 @@
 //! `SCRIPT`, and the script of an `EVAL`. Behind a load balancer, a script is loaded at one node and run at another.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use holdfast_lua::sha1_hex;
 use holdfast_redis::{Eval, Reply, Source, errors};
@@ -43,8 +45,8 @@ impl RedisService {
         &self,
         args: &[Bytes],
         caller: Option<&str>,
-    ) -> Result<(CachedScript, Eval), Reply> {
-        let eval = Eval::parse(args)?;
+    ) -> Result<(CachedScript, Arc<Eval>), Reply> {
+        let eval = Arc::new(Eval::parse(args)?);
         let cached = match &eval.source {
             Source::Text(text) => self.compiled(text, caller).await?,
             Source::Sha(sha) => match self.scripts.get(sha) {

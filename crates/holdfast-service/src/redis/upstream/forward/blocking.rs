@@ -1,6 +1,7 @@
 //! A blocking pop waits at the store that answers, and goes on at the other one after a switch.
 
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -65,7 +66,7 @@ impl Router<'_> {
             if Box::pin(self.is_late_for_switch()).await {
                 ends = Some(Instant::now());
             }
-            if let (Some(ends), Some(seconds)) = (ends, request.args.last_mut()) {
+            if let (Some(ends), Some(seconds)) = (ends, Arc::make_mut(&mut request.args).last_mut()) {
                 let left = ends.saturating_duration_since(Instant::now()).max(TIMEOUT_MIN);
                 *seconds = format!("{:.3}", left.as_secs_f64()).into();
             }

@@ -76,7 +76,7 @@ impl Router<'_> {
         let ran = match request.command.kind {
             _ if request.command.name == UNKNOWN_COMMAND.name => {
                 let keys =
-                    link.try_call([command(&["COMMAND", "GETKEYS"]), request.args.clone()].concat()).await;
+                    link.try_call([command(&["COMMAND", "GETKEYS"]), request.args.to_vec()].concat()).await;
                 tried.try_unknown(
                     keys.map_err(|fault| not_done(&self.upstream.describe(&fault)))?,
                     &environment,
@@ -111,7 +111,7 @@ impl Router<'_> {
         environment: &Environment,
         caller: Option<&str>,
     ) -> Result<(), Reply> {
-        let eval = Eval::parse(&tried.request.args)?;
+        let eval = Arc::new(Eval::parse(&tried.request.args)?);
         let Some(text) = self.text_of(&eval.source).await else {
             // The upstream answers NOSCRIPT to this, also in a transaction. The client then sends the text.
             tried.command = command(&["EVALSHA", &"0".repeat(40), "0"]);
@@ -167,7 +167,7 @@ impl<'a> Tried<'a> {
     fn new(request: &'a Request, check: Option<Arc<CommandCheck>>) -> Self {
         Self {
             request,
-            command: request.args.clone(),
+            command: request.args.to_vec(),
             written: Vec::new(),
             takes: false,
             read: Vec::new(),
