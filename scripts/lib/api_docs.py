@@ -48,7 +48,8 @@ def inputs(api, call, operation):
     for parameter in operation.get("parameters", []):
         name = parameter["name"]
         if f"{{{name}}}" not in call:
-            yield f"`?{name}`" if parameter["in"] == "query" else f"header `{name}`", description(parameter)
+            label = f"`?{name}`" if parameter["in"] == "query" else f"header `{name}`"
+            yield label + (" (required)" if parameter.get("required") else ""), description(parameter)
 
 
 def link(text, title):

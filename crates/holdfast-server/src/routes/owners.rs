@@ -18,11 +18,11 @@ pub(super) async fn list_holds(
     State(app): AppState,
     call: Call,
     Selected(selection): Selected,
-    Query(OfOwner { owner }): Query<OfOwner>,
+    Query(of_owner): Query<OfOwner>,
     Query(Page { limit }): Query<Page>,
     Query(Read { consistency }): Query<Read>,
 ) -> ApiResult<Json<OwnerStatus>> {
-    Ok(Json(app.service.list_holds(&call.context, &selection, owner, limit, consistency).await?))
+    Ok(Json(app.service.list_holds(&call.context, &selection, of_owner.owner()?, limit, consistency).await?))
 }
 
 /// Ends all holds and waits of an owner.

@@ -1,5 +1,6 @@
 //! The query parameters that search and sort locks.
 
+use holdfast_api::latest::InvalidArgument;
 use holdfast_core::{Criteria, LockName, MINUTE_MS, Order, Owner};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -17,7 +18,7 @@ pub(super) struct Search {
     #[param(value_type = Option<String>, max_length = 512, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     search: Option<String>,
     /// Only locks that this owner holds. `HOST` also matches `HOST:PID`.
-    #[serde(default, deserialize_with = "some_owner")]
+    #[serde(default, deserialize_with = "owner")]
     #[param(value_type = Option<String>, min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
     owner: Option<Owner>,
     /// Only locks that have waiters.
@@ -44,9 +45,16 @@ impl From<Search> for Criteria {
 #[into_params(parameter_in = Query)]
 pub(super) struct OfOwner {
     /// The owner. `HOST` also matches `HOST:PID`.
-    #[serde(deserialize_with = "owner")]
-    #[param(value_type = String, min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
-    pub(super) owner: Owner,
+    #[serde(default, deserialize_with = "owner")]
+    #[param(value_type = String, required = true, min_length = 1, max_length = 256, pattern = r"^[^\u0000-\u001F\u007F-\u009F]*$")]
+    owner: Option<Owner>,
+}
+
+impl OfOwner {
+    /// serde's own error for a missing parameter has no field.
+    pub(super) fn owner(self) -> Result<Owner, InvalidArgument> {
+        self.owner.ok_or_else(|| InvalidArgument::new("owner", "is missing; add ?owner=LABEL to the URL"))
+    }
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -118,10 +126,6 @@ fn text<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error>
     checked.transpose().map_err(Error::custom)
 }
 
-fn owner<'de, D: Deserializer<'de>>(input: D) -> Result<Owner, D::Error> {
-    Owner::new(&String::deserialize(input)?).map_err(Error::custom)
-}
-
-fn some_owner<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Owner>, D::Error> {
-    owner(input).map(Some)
+fn owner<'de, D: Deserializer<'de>>(input: D) -> Result<Option<Owner>, D::Error> {
+    Owner::new(&String::deserialize(input)?).map(Some).map_err(Error::custom)
 }

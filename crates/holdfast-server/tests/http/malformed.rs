@@ -255,6 +255,7 @@ async fn an_unknown_path_and_an_unknown_parameter_are_refused() {
         reply.problem("not_found");
     }
     let parameters = [
+        ("/v1/holds", "`owner` is missing"),
         ("/v1/locks?page=2", "`page`"),
         ("/v1/locks?limit=0", "`limit`"),
         ("/v1/locks?limit=1001", "`limit`"),
