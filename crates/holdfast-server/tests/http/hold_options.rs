@@ -47,6 +47,16 @@ async fn a_delay_after_a_loss_is_reported_and_ends_in_time() {
 }
 
 #[tokio::test]
+async fn why_names_the_minimum_hold_of_a_released_lock() {
+    let service = Service::start().await;
+    acquire(&service, 'a', json!({"min_hold_ms": PERIOD_MS})).await.ok();
+    release(&service, 'a', json!({})).await.ok();
+    let why = service.get("/v1/locks/x/why").await.ok()["why"].to_string();
+    assert!(why.contains(", released, ") && why.contains("s left of its minimum hold"), "{why}");
+    service.stop().await;
+}
+
+#[tokio::test]
 async fn a_release_within_the_minimum_hold_says_when_it_takes_effect() {
     let service = Service::start().await;
     acquire(&service, 'a', json!({"min_hold_ms": 1_000})).await.ok();

@@ -195,6 +195,8 @@ fn sentence(view: &LockView, plain_key: Option<PlainKey>, redis_waiting: u64) ->
     let holder = |holder: &holdfast_core::HolderView| {
         let left = if holder.metadata.as_json() == TakeView::METADATA_WITHOUT_TTL {
             NO_TTL.into()
+        } else if holder.is_releasing {
+            format!("released, {} of its minimum hold", left(holder.expires_in_ms))
         } else {
             left(holder.expires_in_ms)
         };
