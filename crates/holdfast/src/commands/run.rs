@@ -258,8 +258,10 @@ fn not_acquired(
 
 fn refused(refusal: &Refusal) -> Failure {
     let mut failure = Failure::of_refusal(refusal);
-    if refusal.limit_in_force().is_some() {
-        failure.message.push_str(". --any-limit takes as many under the limit in force, if it has them");
+    if let Some(limit) = refusal.limit_in_force() {
+        failure.message += &format!(
+            ". To take permits, use holdfast lock --limit {limit}. Add --any-limit to accept whichever limit is in force"
+        );
     }
     if failure.status == OTHER {
         failure.status = CONFLICT;

@@ -85,6 +85,15 @@ async fn the_terms_are_sent_and_those_that_do_not_go_together_are_refused() {
 }
 
 #[tokio::test]
+async fn a_minimum_hold_that_a_node_will_refuse_is_sent_as_it_was_typed() {
+    for (max_hold, sent) in [("89s", 120_000), ("90s", 90_000)] {
+        let fake = agreeing(60_000).await;
+        run(lock(&fake, &["--min-hold", "2m", "--max-hold", max_hold], "true")).await;
+        assert_eq!(fake.seen("acquire")[0].body["min_hold_ms"], sent);
+    }
+}
+
+#[tokio::test]
 async fn release_says_when_it_takes_effect_and_whether_it_counts() {
     let released = |more: &str| format!(r#"{{"name":"db","fence":7,"released":true{more}}}"#);
     for (more, flags, told) in [

@@ -133,6 +133,8 @@ async fn permits_are_taken_under_whatever_limit_is_in_force() {
     let output = run(lock(&fake, &["--limit", "5", "--permits", "2"], "true")).await;
     assert_eq!(output.status.code(), Some(78));
     assert!(stderr(&output).contains("--any-limit"), "{}", stderr(&output));
+    let output = run(lock(&fake, &[], "true")).await;
+    assert!(stderr(&output).contains("--limit 8"), "{}", stderr(&output));
     for command in ["lock", "acquire"] {
         let mut asking = holdfast(&fake.url());
         asking.args([command, "db", "--limit", "5", "--permits", "2", "--any-limit"]);

@@ -101,9 +101,12 @@ pub(crate) struct HoldOptionArgs {
 impl HoldOptionArgs {
     pub(crate) fn options(&self) -> HoldOptions {
         let Self { delay, min_hold, max_hold, once, strict } = *self;
-        // A value out of range is sent unchanged, so that the refusal names it.
-        let min_hold =
-            min_hold.map(|span| if !strict && span <= MIN_HOLD_MAX { schedule_period(span) } else { span });
+        let min_hold = min_hold.map(|span| {
+            let shortened = schedule_period(span);
+            // A value that will be refused is sent unchanged, so that the refusal names it.
+            let is_valid = span <= MIN_HOLD_MAX && max_hold.is_none_or(|max_hold| shortened <= max_hold);
+            if is_valid && !strict { shortened } else { span }
+        });
         HoldOptions { delay, min_hold, max_hold, once }
     }
 }
