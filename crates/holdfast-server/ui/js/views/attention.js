@@ -34,8 +34,10 @@ export function totalsView(overview) {
     });
   const recently =
     countedMs(overview) < HOUR_MS ? `complete for ${span(countedMs(overview), 1)} only` : 'in the last hour';
-  const held = totals.never_expiring > 0 ? `${number(totals.never_expiring)} without a TTL` : 'locks';
-  const standby = totals.standby > 0 ? `${number(totals.standby)} in elections` : 'clients';
+  const locks = totals.held === 1 ? 'lock' : 'locks';
+  const clients = totals.waiting === 1 ? 'client' : 'clients';
+  const held = totals.never_expiring > 0 ? `${number(totals.never_expiring)} without a TTL` : locks;
+  const standby = totals.standby > 0 ? `${number(totals.standby)} in elections` : clients;
   return [
     total('Held', totals.held, held, { order: 'held' }),
     total('Waiting', totals.waiting, standby, { filter: 'waiting', order: 'waiting' }),
