@@ -260,7 +260,7 @@ fn refused(refusal: &Refusal) -> Failure {
     let mut failure = Failure::of_refusal(refusal);
     if let Some(limit) = refusal.limit_in_force() {
         failure.message += &format!(
-            ". To take permits, use holdfast lock --limit {limit}. Add --any-limit to accept whichever limit is in force"
+            ". To take permits, use holdfast lock --limit {limit}. With both --limit and --any-limit, it accepts whichever limit is in force"
         );
     }
     if failure.status == OTHER {
