@@ -23,7 +23,7 @@ fn crates_of(options: &[&str]) -> BTreeSet<String> {
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let lines = String::from_utf8(output.stdout).unwrap();
-    lines.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    lines.lines().filter(|line| !line.is_empty()).map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
 }
 
 fn names_of(options: &[&str]) -> Vec<String> {
@@ -36,6 +36,11 @@ fn the_program_has_no_test_features() {
     let findings: Vec<_> =
         crates.filter(|line| line.contains("test-util") || line.contains("planted-bugs")).collect();
     files::none(&findings, "crates with features for tests");
+}
+
+#[test]
+fn a_plain_cargo_build_compiles_only_the_product() {
+    assert_eq!(crates_of(&[]), crates_of(&["--package=holdfast"]));
 }
 
 #[test]
