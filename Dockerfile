@@ -23,7 +23,13 @@ RUN command -v c++ || { apt-get update && apt-get install -y --no-install-recomm
 # `dev` compiles in less time, to a slower program with more checks.
 ARG CARGO_PROFILE=release
 WORKDIR /src
-COPY . .
+# .dockerignore reduces these directories to the files that the build reads.
+COPY Cargo.toml Cargo.lock ./
+COPY benches benches
+COPY examples examples
+COPY scripts scripts
+COPY tests tests
+COPY crates crates
 RUN scripts/build-static "${CARGO_PROFILE}" /holdfast
 
 FROM runtime-base AS runtime

@@ -5,6 +5,7 @@ mod alerts;
 mod api_types;
 mod codes;
 mod dependencies;
+mod docker_context;
 mod files;
 mod guarantees;
 mod imports;
