@@ -11,8 +11,11 @@ jobs:
   test:
     uses: ./.github/workflows/ci.yml
 
+  release-check:
+    uses: ./.github/workflows/weekly.yml
+
   release:
-    needs: test
+    needs: [test, release-check]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     permissions:

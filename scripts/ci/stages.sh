@@ -157,7 +157,7 @@ report() {
   local name failed=() left=()
   printf '\nAll stages (the CPU time excludes Docker and its containers):\n'
   cat "$LOGS/results"
-  for name in quick tests; do
+  for name in quick docs tests; do
     [[ ! -e $LOGS/$name.log ]] || count_tests "$LOGS/$name.log"
   done
   report_skips
