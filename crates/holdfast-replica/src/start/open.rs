@@ -89,8 +89,10 @@ impl OpenFolder {
         };
         check_supported(identity.version, supported_versions)?;
         check_not_refused(&*disk)?;
-        let (log, report) =
-            Log::open_with(disk.clone(), identity.storage_id, limits).await.map_err(bad_log)?;
+        let mut lineage = Lineage::load(&*disk);
+        let last_boot = lineage.boots.iter().map(|record| record.boot).max().unwrap_or(0);
+        let opened = Log::open_after_boot(disk.clone(), identity.storage_id, limits, last_boot);
+        let (log, report) = opened.await.map_err(bad_log)?;
         if report.fresh && identity.cluster_id.is_some() {
             return Err(OpenError::Damaged(format!(
                 "the log (log-*.hf) is missing, although the node has been part of a cluster. This node must not start \
@@ -127,7 +129,6 @@ impl OpenFolder {
                 .filter(|to| *to > version)
                 .try_for_each(|to| check_supported(to, supported_versions))
         })?;
-        let mut lineage = Lineage::load(&*disk);
         lineage.open(BootRecord { boot: log.boot(), mark: R::thread_rng().next_u64().max(1) });
         lineage.save(&*disk).await.map_err(damaged)?;
         let (trimmed, lineage) = (report.trimmed, Watched::new(lineage));
@@ -398,6 +399,22 @@ mod tests {
         let (sound, found) = look().await;
         let refused = check_snapshots(&log, &sound, &found).unwrap_err().to_string();
         assert!(refused.contains(&file) && refused.contains("remove the file"), "{refused}");
+    }
+
+    #[tokio::test]
+    async fn a_boot_number_is_not_reused_after_the_log_is_cut_inside_its_record() {
+        const SEGMENT: &str = "log-00000000000000000001.hf";
+        let disk = Arc::new(MemoryDisk::new());
+        let len = || usize::try_from(disk.len(SEGMENT).unwrap()).unwrap();
+        open_folder(&disk).await.unwrap();
+        let record_start = len();
+        assert_eq!(open_folder(&disk).await.unwrap().log.boot(), 2);
+        assert!(len() > record_start);
+        for cut_at in record_start..len() {
+            let damaged = Arc::new(disk.copy());
+            damaged.cut(SEGMENT, cut_at);
+            assert_eq!(open_folder(&damaged).await.unwrap().log.boot(), 3, "cut at byte {cut_at}");
+        }
     }
 
     #[tokio::test]

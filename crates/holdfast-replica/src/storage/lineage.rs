@@ -135,10 +135,11 @@ impl Lineage {
             return BootOrder::Same;
         }
         // An older version records no marks, so only the boot number can be compared.
-        let then = boots.iter().find(|record| record.boot == known.record.boot);
-        let follows = match then {
-            Some(then) => known.record.mark == 0 || then.mark == known.record.mark,
-            None => boot > known.record.boot,
+        // Versions up to 0.5.0 could use a number twice, so every record with that number counts.
+        let follows = if boots.iter().any(|record| record.boot == known.record.boot) {
+            known.record.mark == 0 || boots.contains(&known.record)
+        } else {
+            boot > known.record.boot
         };
         if follows { BootOrder::Later } else { BootOrder::OlderCopy(*known) }
     }
@@ -273,6 +274,13 @@ mod tests {
         {
             assert!(matches!(judged(&of_newer_copy, older), BootOrder::OlderCopy(_)), "{older:?}");
         }
+    }
+
+    #[test]
+    fn boots_with_the_same_number_are_told_apart_by_their_marks() {
+        let known = [(1, 5), (2, 6), (2, 7)];
+        assert_eq!(judged(&known, &[(1, 5), (2, 6), (2, 7), (3, 8)]), BootOrder::Later);
+        assert!(matches!(judged(&known, &[(1, 5), (2, 6), (3, 8)]), BootOrder::OlderCopy(_)));
     }
 
     #[test]

@@ -95,7 +95,17 @@ impl Log {
         storage_id: StorageId,
         limits: LogLimits,
     ) -> Result<(Self, OpenReport), LogError> {
-        let (core, report) = open::open(&disk, storage_id, limits).await?;
+        Self::open_after_boot(disk, storage_id, limits, 0).await
+    }
+
+    /// Like [`Log::open_with`], with a boot number above `last_boot`, even if the log has lost that boot's record.
+    pub(crate) async fn open_after_boot(
+        disk: Arc<dyn Disk>,
+        storage_id: StorageId,
+        limits: LogLimits,
+        last_boot: u64,
+    ) -> Result<(Self, OpenReport), LogError> {
+        let (core, report) = open::open(&disk, storage_id, limits, last_boot).await?;
         let log = Self::of(disk, core);
         let superfluous = log.core().take_purged_segments();
         log.0.removal.remove(&*log.0.disk, superfluous);

@@ -20,6 +20,7 @@ pub(super) async fn open(
     disk: &Arc<dyn Disk>,
     storage_id: StorageId,
     limits: LogLimits,
+    last_boot: u64,
 ) -> Result<(Core, OpenReport), LogError> {
     let Found { mut core, report, repair: mut ops, newest } = look(&**disk, storage_id, limits)?;
     let fresh = report.fresh;
@@ -31,7 +32,7 @@ pub(super) async fn open(
     }
     // A killed process may have left unsynced directory entries.
     ops.push(DiskOp::SyncDir);
-    let boot = Record::Boot(core.state().boot + 1);
+    let boot = Record::Boot(core.state().boot.max(last_boot) + 1);
     if fresh {
         core.begin_segment(&mut ops, 0);
     }
