@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use openraft_rt::Select2;
 
 use crate::runtime::env::Runtime;
@@ -18,7 +19,7 @@ use crate::runtime::watch::Watched;
 pub(crate) struct Closing(Watched<bool>);
 
 impl Closing {
-    async fn cancels<R: Runtime>(self, task: impl Future<Output = ()> + Send) {
+    async fn cancels<R: Runtime>(self, task: BoxFuture<'static, ()>) {
         R::select2(self.closed(), task).await;
     }
 
@@ -56,20 +57,21 @@ impl<R: Runtime> Tasks<R> {
 
     /// Starts a task that must run until the replica closes, which cancels it. See [`Tasks::failed`].
     pub(crate) fn start(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn(name, End::WithReplica, self.closing().cancels::<R>(task));
+        self.spawn(name, End::WithReplica, self.closing().cancels::<R>(task.boxed()).boxed());
     }
 
     /// Like [`Tasks::start`], for a task that may finish.
     pub(crate) fn start_finite(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn(name, End::WhenDone, self.closing().cancels::<R>(task));
+        self.spawn(name, End::WhenDone, self.closing().cancels::<R>(task.boxed()).boxed());
     }
 
     /// Like [`Tasks::start`], for a task that watches [`Closing`] itself in order to clean up.
     pub(crate) fn start_graceful(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        self.spawn(name, End::WithReplica, task);
+        self.spawn(name, End::WithReplica, task.boxed());
     }
 
-    fn spawn(&self, name: &'static str, end: End, task: impl Future<Output = ()> + Send + 'static) {
+    /// The task is boxed, so that the runtime's task code is compiled once and not for each task.
+    fn spawn(&self, name: &'static str, end: End, task: BoxFuture<'static, ()>) {
         let (closing, failure) = (self.closing.clone(), self.failure.clone());
         let handle = R::spawn(async move {
             let ended = AssertUnwindSafe(task).catch_unwind().await;

@@ -1,9 +1,10 @@
 //! The runtimes that commands run on.
 
 use std::num::NonZero;
-use std::ops::Deref;
 use std::os::unix::net::UnixStream;
+use std::pin::{Pin, pin};
 
+use futures_util::FutureExt;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::output::exit::Failure;
@@ -25,11 +26,16 @@ pub(crate) fn for_client() -> Result<ClientRuntime, Failure> {
     single_threaded().map(|runtime| ClientRuntime(Some(runtime)))
 }
 
-impl Deref for ClientRuntime {
-    type Target = Runtime;
+impl ClientRuntime {
+    /// Runs a future to completion. Its type is erased, so that tokio's scheduler is not compiled again for every command.
+    pub(crate) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
+        let mut output = None;
+        self.run(pin!(future.map(|value| output = Some(value))));
+        output.expect("the future has completed")
+    }
 
-    fn deref(&self) -> &Runtime {
-        self.0.as_ref().expect("it is there until the end")
+    fn run(&self, future: Pin<&mut dyn Future<Output = ()>>) {
+        self.0.as_ref().expect("only `drop` takes the runtime").block_on(future);
     }
 }
 
