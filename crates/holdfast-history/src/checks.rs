@@ -22,6 +22,7 @@ mod takes;
 use crate::history::History;
 use crate::holds::{View, attempts_of_several};
 use crate::lease::Clock;
+use crate::outages;
 use crate::verdict::{Check, Counts, SkippedCheck, Verdict};
 
 /// Checks a history.
@@ -50,7 +51,12 @@ pub fn check(history: &History) -> Verdict {
     }
     violations.extend(one_effect::check(history));
     violations.sort_by_key(|violation| (violation.check, violation.operations[0].invoked));
-    Verdict { counts: Counts::of(history), violations, not_made: not_made(history) }
+    Verdict {
+        counts: Counts::of(history),
+        violations,
+        outages: outages::find(history),
+        not_made: not_made(history),
+    }
 }
 
 /// The checks for which the history lacks information.

@@ -23,6 +23,10 @@ impl HealthyTimes {
         Self { spans }
     }
 
+    pub(crate) fn spans(&self) -> &[(u64, u64)] {
+        &self.spans
+    }
+
     /// How much of the time between two moments was healthy.
     pub(crate) fn between(&self, from: u64, until: u64) -> u64 {
         let first = self.spans.partition_point(|(_, end)| *end <= from);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::history::{History, Operation};
+use crate::outages::Outage;
 
 /// One promise of the service that histories are checked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -151,12 +152,14 @@ pub struct Verdict {
     pub counts: Counts,
     /// What is wrong, by check.
     pub violations: Vec<Violation>,
+    /// Healthy periods in which the cluster served no request. They are not violations.
+    pub outages: Vec<Outage>,
     /// What could not be checked.
     pub not_made: Vec<SkippedCheck>,
 }
 
 impl Verdict {
-    /// Whether nothing is wrong.
+    /// Whether there is no violation.
     pub fn is_clean(&self) -> bool {
         self.violations.is_empty()
     }

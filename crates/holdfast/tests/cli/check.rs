@@ -130,3 +130,26 @@ async fn a_service_that_says_nothing_of_use_is_accused_of_nothing() {
     assert_eq!(status, 0, "{stdout}");
     assert!(stdout.contains(", 0 grants"), "{stdout}");
 }
+
+#[tokio::test]
+async fn an_outage_is_reported_and_fails_the_check_only_on_request() {
+    let notes = Notes::new();
+    let path = notes.path("history");
+    let lines = [
+        r#"{"holdfast_history":1,"clock":"test"}"#,
+        r#"{"healthy":{"at_ns":0}}"#,
+        r#"{"invoke":{"id":1,"process":"c1","at_ns":1000000000,"node":"n1","request":{"read":{"lock":"db"}}}}"#,
+        r#"{"fault":{"at_ns":21000000000}}"#,
+    ];
+    std::fs::write(&path, lines.join("\n")).unwrap();
+    for (options, expected, opening) in [(&[][..], 0, "clean: "), (&["--fail-on-outage"], 1, "UNAVAILABLE: ")]
+    {
+        let (status, stdout, stderr) = checked(&path, options).await;
+        assert!(status == expected && stdout.starts_with(opening), "{status}: {stdout}{stderr}");
+        assert!(stdout.contains("\noutage: no request succeeded for 20.0 s from 1000 ms on"), "{stdout}");
+    }
+    let verdict: Value = serde_json::from_str(&checked(&path, &["--json"]).await.1).unwrap();
+    assert_eq!(verdict["verdict"], "clean");
+    assert_eq!(verdict["outages"][0]["from_ns"], 1_000_000_000);
+    assert_eq!(checked(&history("healthy.jsonl"), &["--fail-on-outage"]).await.0, 0);
+}

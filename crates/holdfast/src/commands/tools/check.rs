@@ -8,7 +8,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use clap::builder::FalseyValueParser;
-use holdfast_history::{Check, Counts, History, Timeline, Verdict, check, html_report, read};
+use holdfast_history::{Check, Counts, History, Outage, Timeline, Verdict, check, html_report, read};
+use serde::Serialize;
 use serde_json::json;
 
 use crate::output;
@@ -21,9 +22,12 @@ const AFTER_HELP: &str = "\
 A history tells what clients did and were told (docs/internals/history-format.md); holdfast chaos writes one. Several files of one
 run are checked as one history.
 
+An outage is a period of 5 s or more that is marked as healthy, but in which requests failed and none was served.
+Outages are always reported, and change the exit status only with --fail-on-outage.
+
 Exit status:
-  0   nothing is wrong
-  1   something is; the operations that contradict each other are shown
+  0   no guarantee was violated
+  1   a guarantee was violated, or --fail-on-outage found an outage
   64  a history cannot be read; the line and the field are named";
 
 #[derive(Debug, Args)]
@@ -38,6 +42,17 @@ pub(crate) struct CheckArgs {
     /// Also draw the violations into this HTML file
     #[arg(long, env = "HOLDFAST_HTML", value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Exit with 1 if the cluster served no request for 5 s while it was marked as healthy
+    #[arg(long, env = "HOLDFAST_FAIL_ON_OUTAGE", value_parser = FalseyValueParser::new())]
+    fail_on_outage: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Summary {
+    Clean,
+    Unavailable,
+    Violated,
 }
 
 /// Checks the histories and prints the verdict.
@@ -49,12 +64,19 @@ pub(crate) fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
         let written = std::fs::write(path, html_report(&history, &verdict));
         written.map_err(|error| Failure::other(format!("cannot write {}: {error}", path.display())))?;
     }
-    if args.json {
-        output::line(&as_json(&verdict))?;
+    let summary = if !verdict.is_clean() {
+        Summary::Violated
+    } else if args.fail_on_outage && !verdict.outages.is_empty() {
+        Summary::Unavailable
     } else {
-        output::line(&as_text(&verdict))?;
+        Summary::Clean
+    };
+    if args.json {
+        output::line(&as_json(summary, &verdict))?;
+    } else {
+        output::line(&as_text(summary, &verdict))?;
     }
-    Ok(if verdict.is_clean() { ExitCode::SUCCESS } else { ExitCode::from(OTHER) })
+    Ok(if summary == Summary::Clean { ExitCode::SUCCESS } else { ExitCode::from(OTHER) })
 }
 
 fn read_file(path: &Path) -> Result<History, Failure> {
@@ -69,17 +91,18 @@ fn read_file(path: &Path) -> Result<History, Failure> {
     read(input).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
-fn as_json(verdict: &Verdict) -> String {
-    let said = if verdict.is_clean() { "clean" } else { "violated" };
-    let Verdict { counts, violations, not_made } = verdict;
-    json!({ "verdict": said, "counts": counts, "violations": violations, "not_made": not_made }).to_string()
+fn as_json(summary: Summary, verdict: &Verdict) -> String {
+    let Verdict { counts, violations, outages, not_made } = verdict;
+    json!({ "verdict": summary, "counts": counts, "violations": violations, "outages": outages, "not_made": not_made }).to_string()
 }
 
-fn as_text(verdict: &Verdict) -> String {
-    let mut text = match verdict.violations.len() {
-        0 => format!("clean: {}", counted(&verdict.counts)),
-        1 => format!("VIOLATED, once: {}", counted(&verdict.counts)),
-        times => format!("VIOLATED, {times} times: {}", counted(&verdict.counts)),
+fn as_text(summary: Summary, verdict: &Verdict) -> String {
+    let counts = counted(&verdict.counts);
+    let mut text = match (summary, verdict.violations.len()) {
+        (Summary::Clean, _) => format!("clean: {counts}"),
+        (Summary::Unavailable, _) => format!("UNAVAILABLE: {counts}"),
+        (Summary::Violated, 1) => format!("VIOLATED, once: {counts}"),
+        (Summary::Violated, times) => format!("VIOLATED, {times} times: {counts}"),
     };
     for check in Check::ALL {
         for violation in verdict.of(check).take(SHOWN_MAX) {
@@ -89,6 +112,16 @@ fn as_text(verdict: &Verdict) -> String {
         if hidden > 0 {
             push(&mut text, format_args!("\n  … and {hidden} more of {}", check.name()));
         }
+    }
+    for Outage { from_ns, until_ns } in &verdict.outages {
+        let seconds = (until_ns - from_ns) as f64 / 1e9;
+        let from_ms = from_ns / 1_000_000;
+        push(
+            &mut text,
+            format_args!(
+                "\noutage: no request succeeded for {seconds:.1} s from {from_ms} ms on, in a period marked as healthy"
+            ),
+        );
     }
     for not_made in &verdict.not_made {
         push(&mut text, format_args!("\nnot checked: {}: {}", not_made.check.name(), not_made.why));
