@@ -466,6 +466,25 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 20m
         exp_samples: [{labels: '{alertname="HoldfastLogUnwritable"}', value: 1}]
+  - interval: 1m # HoldfastDiverged
+    input_series:
+      - {series: 'holdfast_ready_check{job="holdfast",instance="n1",check="diverged"}', values: '1x10 0x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastDiverged"}', value: 1}]
+  - interval: 1m # HoldfastPeerUnreachable, for the leader's blocked port but not for a dead node
+    input_series:
+      - {series: 'holdfast_peer_connect_failures_total{job="holdfast",instance="n2",node="1"}', values: '0x10 9+9x20'}
+      - {series: 'holdfast_peer_connections{job="holdfast",instance="n2",node="1"}', values: '2x30'}
+      - {series: 'holdfast_peer_connect_failures_total{job="holdfast",instance="n2",node="3"}', values: '0+9x30'}
+      - {series: 'holdfast_peer_connections{job="holdfast",instance="n2",node="3"}', values: '0x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 20m
+        exp_samples: [{labels: '{alertname="HoldfastPeerUnreachable"}', value: 1}]
   - interval: 1m # HoldfastPeerUnreachable
     input_series:
       - {series: 'holdfast_peer_connect_failures_total{job="holdfast",instance="n2",node="3"}', values: '0x10 9+9x20'}

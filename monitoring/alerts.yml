@@ -152,6 +152,13 @@ groups:
           summary: "Split brain: two clusters grant the locks of {{ $labels.job }}"
           description: "A lock can have two holders. An old site or a copy runs beside its successor. Decide which cluster stays, and stop all nodes of the other one."
           runbook: docs/operate/alerts.md#holdfastsplitbrain
+      - alert: HoldfastDiverged
+        expr: holdfast_ready_check{check="diverged"} == 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has diverged from its cluster"
+          description: "The leader is missing entries that this node has committed, so disks were rolled back or copied, and fencing tokens may repeat. Stop the clients and any copies, keep all data directories, and follow the rollback runbook: docs/operate/backup.md#lift-the-fences-after-reverted-disks"
+          runbook: docs/operate/alerts.md#holdfastdiverged
       - alert: HoldfastTwoLeaders
         expr: >-
           sum by (job) (holdfast_is_leader) > 1
@@ -187,12 +194,15 @@ groups:
           description: "It answers the leader and makes no progress, so it is no help against a failure. holdfast cluster status names it. Look at its disk and its log."
           runbook: docs/operate/alerts.md#holdfastfollowerstalled
       - alert: HoldfastPeerUnreachable
-        expr: rate(holdfast_peer_connect_failures_total[2m]) > 0 and on (job, node) holdfast_follower_last_contact_seconds < 2
+        # The peer is running if the leader hears from it, or if it has an open connection to any member.
+        expr: >-
+          rate(holdfast_peer_connect_failures_total[2m]) > 0
+          and on (job, node) (holdfast_follower_last_contact_seconds < 2 or holdfast_peer_connections > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not reach node {{ $labels.node }}"
-          description: "The leader reaches that node, so the cluster serves, but it may not survive the loss of the leader. Mend the network between the two peer ports."
+          description: "That node is running, but connections to its peer port fail. The cluster may not survive another failure. Check the firewall and the route between the two nodes."
           runbook: docs/operate/alerts.md#holdfastpeerunreachable
       - alert: HoldfastAddressNotStored
         expr: holdfast_warning{about="address"} == 1

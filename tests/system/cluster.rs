@@ -10,6 +10,7 @@ mod prefixes;
 mod quorum;
 mod recovery;
 mod restart;
+mod rollbacks;
 mod standby;
 pub(crate) mod startup;
 mod status_polling;

@@ -452,7 +452,7 @@ pub struct Health {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ReadyCheck {
-    /// `running`, `membership`, `log`, `disk`, `leader`, `recovery`; more may come.
+    /// `running`, `membership`, `log`, `disk`, `leader`, `recovery`, `diverged`; more may come.
     pub name: String,
     /// Whether the check passed.
     pub ok: bool,

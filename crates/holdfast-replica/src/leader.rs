@@ -5,6 +5,7 @@ pub(crate) mod clock;
 pub(crate) mod heartbeats;
 pub(crate) mod leader_health;
 pub(crate) mod leader_transfer;
+pub(crate) mod peer_contacts;
 mod preferred_leader;
 pub(crate) mod reports;
 pub(crate) mod stalled_followers;

@@ -2,4 +2,6 @@
 
 pub(crate) mod background;
 pub(crate) mod elections;
+pub(crate) mod faulty_leader;
+pub(crate) mod leader_probe;
 pub(crate) mod missing_files;

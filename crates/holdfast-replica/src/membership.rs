@@ -2,6 +2,7 @@
 
 pub(crate) mod boots;
 pub(crate) mod bootstrap;
+pub(crate) mod divergence;
 pub(crate) mod former_addresses;
 pub(crate) mod member_requests;
 pub(crate) mod members;

@@ -7,6 +7,7 @@ pub(crate) mod consensus;
 pub(crate) mod flushes;
 pub(crate) mod founding;
 pub(crate) mod joint_consensus;
+pub(crate) mod leader_faults;
 pub(crate) mod leadership;
 pub(crate) mod leading;
 pub(crate) mod listener;

@@ -1,5 +1,6 @@
 //! Clock, tasks, randomness and measurements.
 
+pub(crate) mod directory_refusal;
 pub mod env;
 pub(crate) mod fsync_times;
 pub mod histogram;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::network::Peering;
+use holdfast_replica::requests::CheckKind;
 use holdfast_replica::runtime::env::NodeId;
 use holdfast_replica::runtime::{Housekeeping, Timing};
 use holdfast_replica::start::{Directory, OpenFolder, ReplicaParts};
@@ -79,6 +80,8 @@ pub(super) struct World {
     pub(super) failures: Failures,
     /// The leader priorities with which the nodes start, if not 0.
     pub(super) priorities: BTreeMap<NodeId, i32>,
+    /// Whether any disk has been replaced with an older copy.
+    has_rolled_back: bool,
     tuning: Tuning,
     /// From when on nodes start with a program that supports a newer version.
     upgrade: Option<Nanos>,
@@ -106,6 +109,7 @@ impl World {
             crashed_leaders: BTreeSet::new(),
             failures: Arc::default(),
             priorities: (1..=plan.nodes).zip(0..).filter(|_| plan.seed.is_multiple_of(4)).collect(),
+            has_rolled_back: false,
             tuning: plan.tuning,
             upgrade: plan.upgrade_ms.map(|ms| FORMING + ms * MS),
             hardware: (1..=plan.nodes).map(|node| (node, Hardware::new())).collect(),
@@ -283,6 +287,7 @@ impl World {
         let Some(hardware) = self.hardware.get_mut(&node) else { return false };
         let Some(copy) = &hardware.copy else { return false };
         hardware.folder = Folder { memory: Arc::new(copy.copy()), ..Folder::new() };
+        self.has_rolled_back = true;
         true
     }
 
@@ -309,6 +314,11 @@ impl World {
         if !self.running.remove(&node) {
             return false;
         }
+        // Every process of every profile ends here, so this covers them all.
+        assert!(
+            self.has_rolled_back || !self.has_diverged(node),
+            "node {node} reports divergence without a rollback"
+        );
         executor::trace(|| format!("node {node} {}", if power { "loses power" } else { "is killed" }));
         self.stopping.lock().expect("one thread").remove(&node);
         if self.note_leader(node) && power {
@@ -362,6 +372,11 @@ impl World {
             saw("a leader restored after a power cut");
         }
         status.is_leader
+    }
+
+    pub(super) fn has_diverged(&self, node: NodeId) -> bool {
+        let checks = self.replica(node).map(|replica| replica.status().checks).unwrap_or_default();
+        checks.iter().any(|check| check.kind == CheckKind::Diverged && check.failure.is_some())
     }
 
     pub(super) fn is_stopping(&self, node: NodeId) -> bool {

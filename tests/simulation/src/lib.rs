@@ -3,6 +3,7 @@
 //! The code that runs is the product's own: everything that `holdfast_replica::runtime::env` asks of the world is handed in
 //! from here. The same plan gives the same run, byte for byte of its trace.
 
+mod attempt;
 mod clients;
 mod cluster;
 pub mod coverage;
@@ -22,9 +23,12 @@ mod key_history;
 mod lock_kind;
 mod network;
 mod operator;
+mod partitions;
 mod plan;
 #[cfg(test)]
 mod preferred_leader;
+#[cfg(test)]
+mod rollbacks;
 mod run;
 mod runtime;
 #[cfg(test)]

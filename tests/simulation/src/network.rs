@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_replica::network::Peering;
-use holdfast_replica::network::limits::unacknowledged_max;
+use holdfast_replica::network::limits::{CONNECT_TIMEOUT, unacknowledged_max};
 use holdfast_replica::runtime::env::{
     AsyncRuntime, CallError, CallKind, NodeId, PeerAddress, PeerLane, PeerService, Transport,
 };
@@ -25,6 +25,8 @@ use super::triggers::Triggers;
 pub(crate) struct Links {
     /// Nothing gets from the first to the second.
     pub(crate) cut: BTreeSet<(u64, u64)>,
+    /// The first cannot open a connection to the second. Connections that are already open keep working.
+    pub(crate) no_new_connections: BTreeSet<(NodeId, NodeId)>,
     /// The percentage of messages that are lost.
     pub(crate) loss_percent: u64,
     /// The percentage of requests that arrive twice.
@@ -49,6 +51,18 @@ pub(crate) struct Links {
     losses: BTreeMap<NodeId, broadcast::Sender<NodeId>>,
     /// By (to, from, lane).
     inboxes: BTreeMap<(NodeId, NodeId, u8), Shared<Inbox>>,
+}
+
+impl Links {
+    /// Closes the connection that `from` has opened to `to` on this lane.
+    pub(crate) fn disconnect(&mut self, from: NodeId, to: NodeId, lane: PeerLane) {
+        self.handshakes.remove(&(from, to, lane as u8));
+    }
+
+    fn cannot_connect(&self, from: NodeId, to: NodeId, lane: PeerLane) -> bool {
+        self.no_new_connections.contains(&(from, to))
+            && !self.handshakes.contains_key(&(from, to, lane as u8))
+    }
 }
 
 /// Transmits the requests of all lanes one after the other. Replies take no bandwidth.
@@ -159,7 +173,7 @@ impl Network {
         if self.with(|links| links.handshakes.get(&key) == Some(&now)) {
             return true;
         }
-        if opener.greet(&listener, lane).is_err() {
+        if self.with(|links| links.cannot_connect(from, to, lane)) || opener.greet(&listener, lane).is_err() {
             return false;
         }
         self.with(|links| links.handshakes.insert(key, now));
@@ -339,6 +353,12 @@ impl Transport for SimTransport {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let (from, to, network) = (self.node, to.node, self.network.clone());
+        if network.with(|links| links.cannot_connect(from, to, lane)) {
+            let timed_out = SimRuntime::sleep(timeout.min(CONNECT_TIMEOUT));
+            return timed_out
+                .map(|()| Err(CallError::NotSent("the connection attempt timed out".into())))
+                .boxed();
+        }
         // Appends go over one connection, which doubles nothing; a forwarded call may be made twice.
         if lane == PeerLane::Forward && network.doubles() {
             network.with(|links| links.doubled.push(now()));

@@ -28,6 +28,8 @@ pub enum Profile {
     Keys,
     /// All faults, while operators move a key from an old Redis and back. See `upstream.rs`.
     Upstream,
+    /// One lasting partial partition, with checks of availability and readiness. See `partitions.rs`.
+    Partitions,
 }
 
 impl Profile {
@@ -41,6 +43,7 @@ impl Profile {
             Self::Recovery,
             Self::Keys,
             Self::Upstream,
+            Self::Partitions,
         ]
         .into_iter()
         .find(|profile| profile.to_string() == name)
@@ -57,6 +60,7 @@ impl fmt::Display for Profile {
             Self::Recovery => "recovery",
             Self::Keys => "keys",
             Self::Upstream => "upstream",
+            Self::Partitions => "partitions",
         })
     }
 }
@@ -293,7 +297,7 @@ impl Draw {
                 [22, 10, 14, 8, 5, 9, 6]
             }
             Profile::Storage => [8, 3, 26, 3, 2, 16, 4],
-            Profile::Network => [40, 14, 6, 14, 10, 0, 6],
+            Profile::Network | Profile::Partitions => [40, 14, 6, 14, 10, 0, 6],
         };
         let mut dice = self.below(100);
         for (kind, weight) in weights.into_iter().enumerate() {

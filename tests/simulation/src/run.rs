@@ -11,12 +11,12 @@ use super::history::CallResult;
 use super::invariants::{self, Violation, events};
 use super::key_history::{KeyCalls, KeyHistory};
 use super::lock_kind::LockKind;
-use super::operator;
 use super::plan::{Plan, Profile};
 use super::situations;
 use super::upstream::OldRedis;
 use super::wall_clocks;
 use super::watchers::{self, SharedWatching, Watching};
+use super::{operator, partitions};
 
 /// The cluster forms undisturbed within this time.
 pub(super) const FORMING: Nanos = 1_200 * MS;
@@ -91,6 +91,7 @@ pub fn simulate(plan: &Plan) -> Report {
     let ran = std::panic::catch_unwind(|| match plan.profile {
         Profile::Operator => operator::run(plan),
         Profile::Recovery => operator::recovery::run(plan),
+        Profile::Partitions => partitions::run(plan),
         _ => run(plan),
     });
     ran.unwrap_or_else(|panic| {

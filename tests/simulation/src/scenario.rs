@@ -2,10 +2,11 @@
 
 use std::sync::{Arc, Mutex};
 
-use holdfast_core::{AttemptKey, Metadata, Owner, Ttl, Wait, command};
-use holdfast_replica::requests::{Attempt, CallFailure, WaitOutcome};
+use holdfast_core::command;
+use holdfast_replica::requests::{CallFailure, WaitOutcome};
 use holdfast_replica::runtime::env::NodeId;
 
+pub(super) use super::attempt::{attempt_of, key};
 use super::clients::SimReplica;
 use super::cluster::World;
 use super::executor::{self, MS, Nanos};
@@ -167,27 +168,6 @@ impl Scenario {
         drop(self.world.end(0));
         violations
     }
-}
-
-/// An exclusive attempt at lock 0.
-pub(super) fn attempt_of(attempt: u8, ttl_ms: u64, wait_ms: u64) -> Attempt {
-    Attempt {
-        lock: name(0),
-        key: key(attempt),
-        owner: Owner::default(),
-        ttl: Ttl::from_ms(ttl_ms).unwrap(),
-        wait: Wait::from_ms(wait_ms).unwrap(),
-        metadata: Metadata::default(),
-        session: None,
-        caller: None,
-        share: holdfast_core::Share::Exclusive,
-        options: holdfast_core::HoldOptions::default(),
-    }
-}
-
-/// An attempt's key.
-pub(super) fn key(attempt: u8) -> AttemptKey {
-    AttemptKey([attempt; 16])
 }
 
 /// No snapshot or purge happens within a test.

@@ -16,7 +16,7 @@ pub(crate) async fn run<R: Runtime>(node: Arc<LocalNode>, consensus: Arc<Consens
     let mut role_changes = consensus.role_changes.watch();
     loop {
         role_changes.take();
-        let leads = metrics.borrow_watched().state.is_leader();
+        let leads = metrics.borrow_watched().state.is_leader() && !node.is_refused();
         consensus.leadership.keep_clock_running();
         if leads && consensus.raft.trigger().heartbeat().await.is_err() {
             return;

@@ -33,7 +33,7 @@ pub(crate) enum Unfit {
     Silent,
     #[error("is shutting down")]
     Draining,
-    #[error("cannot write to its disk")]
+    #[error("cannot write to its disk, or has diverged")]
     Stuck,
     #[error("lags by {0} log entries")]
     Lagging(u64),
@@ -100,7 +100,7 @@ impl<R: Runtime> LeaderTransfer<R> {
     ) -> Result<(), Unfit> {
         match report {
             report if report.is_draining => Err(Unfit::Draining),
-            report if report.disk_health.is_some_and(|disk| disk.is_stuck) => Err(Unfit::Stuck),
+            report if !report.can_store() => Err(Unfit::Stuck),
             report if report.applied_index + APPLY_LAG_MAX < applied => {
                 Err(Unfit::Lagging(applied - report.applied_index))
             }

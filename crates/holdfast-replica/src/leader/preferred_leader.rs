@@ -19,7 +19,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const FIT_TIME_MIN: Duration = Duration::from_secs(10);
 /// Each try interrupts the service, and a voter that reaches no quorum would fail again.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(60);
-/// Followers need the priorities only for their order in an election.
+/// Followers need the priorities only for their order in an election. `peer_contacts` relies on this interval.
 const FOLLOWER_REFRESH_CHECKS: u64 = 10;
 
 /// One run of a voter. They are ordered by priority.
@@ -83,14 +83,14 @@ impl<R: Runtime> LeaderTransfer<R> {
         Some(Candidate { priority: candidacy.priority, node: voter.node, boot: candidacy.boot })
     }
 
-    /// Whether the voter has a disk for which a leader steps down.
+    /// Whether the voter would soon lose the leadership again, because of its disk or its links.
     fn would_hand_back(&self, report: &NodeReport) -> bool {
         let is_slow = report.disk_health.is_some_and(|disk| disk.is_slow_beside(self.reports.disk_health()));
         if is_slow {
             // The voter measures its disk only when it writes.
             self.proposals.tick();
         }
-        is_slow || report.candidacy.is_some_and(|candidacy| candidacy.is_short_of_space)
+        is_slow || report.candidacy.is_some_and(|candidacy| candidacy.declines)
     }
 
     async fn hand_over(&self, Candidate { node, priority, .. }: Candidate) {

@@ -10,9 +10,10 @@ use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
+use crate::leader::peer_contacts::{Direction, PeerContacts};
 use crate::leader::stalled_followers::{FollowerProgress, STALLED_AFTER};
 use crate::network::PeerStats;
-use crate::network::messages::{Candidacy, DiskHealth, NodeReport, Stalled, Vitals};
+use crate::network::messages::{self, Candidacy, DiskHealth, NodeReport, RaftState, Stalled, Vitals};
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
@@ -21,6 +22,7 @@ use crate::storage::stores::Storage;
 
 /// A slower member counts as unreachable.
 const REPORT_TIMEOUT: Duration = Duration::from_millis(500);
+pub(crate) const RAFT_STATE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Builds this node's report and fetches those of its peers.
 pub(crate) struct Reports<R: Runtime> {
@@ -31,6 +33,7 @@ pub(crate) struct Reports<R: Runtime> {
     pub(crate) transport: Arc<dyn Transport>,
     pub(crate) peer_stats: Arc<PeerStats>,
     pub(crate) followers: FollowerProgress<R>,
+    pub(crate) contacts: PeerContacts<R>,
     pub(crate) vitals: Mutex<Option<Vitals>>,
     /// The leader priority in each peer's last report.
     pub(crate) priorities: Mutex<BTreeMap<NodeId, i32>>,
@@ -56,7 +59,7 @@ impl<R: Runtime> Reports<R> {
             candidacy: Some(Candidacy {
                 priority: self.node.leader_priority,
                 boot: self.node.boot,
-                is_short_of_space: self.storage.space.is_short(),
+                declines: self.storage.space.is_short() || self.is_cut_off_from_majority(),
                 is_pinned: self.is_pinned(),
             }),
         }
@@ -71,7 +74,22 @@ impl<R: Runtime> Reports<R> {
         let answer = self.transport.call(peer, lane, kind, Bytes::new(), REPORT_TIMEOUT).await;
         let report = NodeReport::decode(&answer.ok()?)?;
         self.priorities.lock().expect("no holder panics").insert(peer.node, report.leader_priority());
+        self.contacts.note(peer.node, Direction::Outgoing);
         Some(report)
+    }
+
+    /// Whether enough voters have a broken link with this node that they would replace it as the leader.
+    fn is_cut_off_from_majority(&self) -> bool {
+        let membership = self.consensus.membership();
+        let mut voters = membership.voters();
+        voters.retain(|voter| *voter != self.node.id && self.contacts.is_broken(*voter));
+        membership.is_quorum(&voters)
+    }
+
+    /// Fetches a peer's Raft state. `None` if the peer does not respond, or is too old for the request.
+    pub(crate) async fn raft_state_of(&self, peer: &PeerAddress, lane: PeerLane) -> Option<RaftState> {
+        let response = self.transport.call(peer, lane, CallKind::RaftState, Bytes::new(), RAFT_STATE_TIMEOUT);
+        messages::decode(&response.await.ok()?)
     }
 
     /// A member's last known leader priority.
@@ -129,7 +147,7 @@ impl<R: Runtime> Reports<R> {
     pub(crate) fn disk_health(&self) -> DiskHealth {
         let sync = self.storage.log_disk_stats.recent_sync_time();
         DiskHealth {
-            is_stuck: self.storage.log_disk_stats.is_blocked(),
+            is_stuck: self.storage.log_disk_stats.is_blocked() || self.node.is_refused(),
             sync_us: u64::try_from(sync.as_micros()).unwrap_or(u64::MAX),
         }
     }

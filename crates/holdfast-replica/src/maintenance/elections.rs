@@ -89,7 +89,7 @@ impl<R: Runtime> Elections<R> {
     /// Returns the time until the next check.
     async fn campaign_if_due(&self, ballot: &Ballot<R>) -> Duration {
         let leadership = &self.consensus.leadership;
-        if ballot.leads {
+        if ballot.leads || self.node.is_refused() {
             return self.random_timeout();
         }
         let followed = self.heard_leader();

@@ -8,6 +8,7 @@ use holdfast_core::planted::{Bug, if_planted, planted};
 
 use crate::network::{Hello, Refusal, RefusalReason};
 use crate::raft::consensus::Consensus;
+use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::local_node::LocalNode;
 use crate::storage::lineage::{BootOrder, KnownPeer, Lineage};
@@ -34,18 +35,20 @@ impl<R: Runtime> BootTracker<R> {
         match self.storage.lineage.get().compare_boot(*node, *storage, *boot, boots) {
             BootOrder::Same => return Ok(()),
             BootOrder::OlderCopy(known) => {
-                return Err(Refusal::new(RefusalReason::OlderCopy, older_copy(*node, *boot, known)));
+                return Err(Refusal::new(
+                    RefusalReason::OlderCopy,
+                    older_copy(*node, *boot, known).to_string(),
+                ));
             }
             BootOrder::Later => {}
         }
         let stored = self.stored_by(*node).unwrap_or(0);
         if let Some(last) = hello.last_index.filter(|last| last + LOST_ENTRIES_MAX < stored) {
-            let text = format!(
+            let why = DirectoryRefusal::ByMember(format!(
                 "node {node} had stored the log up to entry {stored}, and now has it only up to entry {last}: its disk was \
-                 set back to an older state. Remove the node from the cluster, then let it join with an empty data \
-                 directory and an id that was never used"
-            );
-            return Err(Refusal::new(RefusalReason::LostEntries, text));
+                 set back to an older state"
+            ));
+            return Err(Refusal::new(RefusalReason::LostEntries, why.to_string()));
         }
         let leads = self.consensus.leadership.leading().is_some();
         self.storage.lineage.change(|lineage| {
@@ -58,7 +61,7 @@ impl<R: Runtime> BootTracker<R> {
     }
 
     /// The reason to stop, if a peer knows a boot of this data directory that the directory has no record of.
-    pub(crate) fn newer_copy_in(&self, last_boots: &BTreeMap<NodeId, KnownPeer>) -> Option<String> {
+    pub(crate) fn newer_copy_in(&self, last_boots: &BTreeMap<NodeId, KnownPeer>) -> Option<DirectoryRefusal> {
         let boots = self.storage.lineage.get().boots;
         let boot = boots.last()?.boot;
         let reported = Lineage { peers: last_boots.clone(), ..Lineage::default() };
@@ -70,17 +73,21 @@ impl<R: Runtime> BootTracker<R> {
         }
     }
 
-    /// Saves the refusal of this data directory, and only then stops the node.
+    /// Saves the refusal of this data directory, and only then stops the node. A node that has diverged keeps running.
     ///
     /// A supervisor restarts a node that stops, and the members that know of the refusal may be down by then.
     pub(crate) async fn stop_when_refused(self: Arc<Self>) {
-        let why = self.node.refusal.wait_for(Option::is_some).await.expect("that is what was waited for");
+        let refusal = self.node.refusal.wait_for(Option::is_some).await.expect("that is what was waited for");
+        let why = refusal.to_string();
         if_planted!(RefusalForgotten, return self.node.fail(why));
         while let Err(error) = refusal::save(&self.storage.disk, &why).await {
             tracing::error!(%error, "{} cannot be saved, so do not restart this node: {why}", refusal::FILE);
             R::sleep(SAVE_AGAIN_AFTER).await;
         }
-        self.node.fail(why);
+        match refusal {
+            DirectoryRefusal::ByMember(_) => self.node.fail(why),
+            DirectoryRefusal::Diverged(_) => tracing::error!("{why}"),
+        }
     }
 
     /// The index that the log must reach before this node votes: what its peers report now, or did at an earlier start.
@@ -136,11 +143,10 @@ impl LeadersLogs {
     }
 }
 
-fn older_copy(node: NodeId, boot: u64, known: KnownPeer) -> String {
-    format!(
+fn older_copy(node: NodeId, boot: u64, known: KnownPeer) -> DirectoryRefusal {
+    DirectoryRefusal::ByMember(format!(
         "node {node}'s data directory is an older copy: another copy of it was started since (start {}, this one is start \
-         {boot}). Stop the node that has this one, and delete the data directory. If it is the one to keep, remove node {node} \
-         from the cluster and let it join with an empty data directory and an id that was never used",
+         {boot})",
         known.record.boot
-    )
+    ))
 }

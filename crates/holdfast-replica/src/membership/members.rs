@@ -164,11 +164,11 @@ impl<R: Runtime> Members<R> {
         }
     }
 
-    /// Checks that a quorum of `voters` answers now. Heartbeats would miss a node that has just died.
+    /// Checks that a quorum of `voters` answers now and can store entries. Heartbeats would miss a node that has just died.
     async fn check_quorum(&self, membership: &MemberList, voters: &BTreeSet<NodeId>) -> Checked {
         let ask = |node: &NodeId| {
             let peer = PeerAddress { node: *node, addr: membership.addr(*node).unwrap_or_default().into() };
-            async move { (peer.node, self.reports.of(&peer).await.is_some()) }
+            async move { (peer.node, self.reports.of(&peer).await.is_some_and(|report| report.can_store())) }
         };
         let answers = join_all(voters.iter().map(ask)).await;
         let silent: Vec<_> =
@@ -179,7 +179,8 @@ impl<R: Runtime> Members<R> {
         }
         Err(ChangeRefusal::Unsafe(format!(
             "the cluster would have {} voters and need {needed} of them, but only {answering} would answer. Silent: node \
-             {}. Bring them back or remove them first",
+             {}. A node that has diverged or cannot write counts as silent. Check the cluster's health, then repair \
+             or remove those nodes first",
             voters.len(),
             silent.join(", node ")
         )))

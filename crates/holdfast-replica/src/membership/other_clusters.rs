@@ -219,7 +219,8 @@ impl<R: Runtime> OtherClusters<R> {
 fn describe_copy(node: NodeId, place: &str) -> String {
     format!(
         "split brain: a copy of node {node}'s data directory runs {place}, so a copy of this cluster may grant the same \
-         locks. Decide which cluster stays, stop all nodes of the other one, and delete their data directories"
+         locks. Decide which cluster stays, and stop all nodes of the other one. Keep every data directory until the \
+         remaining cluster works"
     )
 }
 

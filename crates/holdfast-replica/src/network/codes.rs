@@ -16,7 +16,7 @@ pub(super) fn lane_from_number(number: u8) -> Option<PeerLane> {
 }
 
 pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
-    const KINDS: [CallKind; 14] = [
+    const KINDS: [CallKind; 15] = [
         CallKind::Append,
         CallKind::Vote,
         CallKind::PreVote,
@@ -31,6 +31,7 @@ pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
         CallKind::FetchEntries,
         CallKind::Question,
         CallKind::WallClock,
+        CallKind::RaftState,
     ];
     KINDS.into_iter().find(|kind| *kind as u8 == number)
 }

@@ -15,6 +15,7 @@ use super::link::Link;
 use super::refusal::{Refusal, RefusalReason};
 use super::stream::set_options;
 use super::tls::{PeerStream, certificate_refusal};
+use crate::runtime::directory_refusal::DirectoryRefusal;
 
 pub(super) struct Connection {
     pub(super) stream: PeerStream,
@@ -105,7 +106,15 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
                 "the log has grown during the handshake",
             )))
         }
-        Reply::Refused { code, text, ancestry } => Err(DialError::Refused { code, text, ancestry }),
+        Reply::Refused { code, mut text, ancestry } => {
+            // Older versions advise deleting the data directory first.
+            if let Some(RefusalReason::OlderCopy | RefusalReason::LostEntries) =
+                RefusalReason::from_number(code)
+            {
+                text = DirectoryRefusal::parse(&text).to_string();
+            }
+            Err(DialError::Refused { code, text, ancestry })
+        }
         Reply::Accepted { version, hello: theirs } => {
             let ours = opening.hello;
             examine(link, version, &ours, &theirs).map_err(DialError::Rejected)?;

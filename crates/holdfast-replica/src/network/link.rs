@@ -122,6 +122,9 @@ impl Link {
             inner.was_useful = true;
             inner.calls.remove(&id)
         };
+        if self.lane == PeerLane::Forward {
+            self.counters.forward_responses.add(1);
+        }
         if let Some(call) = call {
             if self.lane == PeerLane::Consensus {
                 self.counters.round_trips.count_span(call.since.elapsed());

@@ -58,6 +58,16 @@ pub(crate) enum ClaimReply {
     NotLeader,
 }
 
+/// A node's Raft state, read at one instant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RaftState {
+    pub(crate) term: u64,
+    pub(crate) leads: bool,
+    pub(crate) last_index: u64,
+    /// The node has no working leader, can reach the caller, and would vote for it if the caller's log is up to date.
+    pub(crate) would_vote: bool,
+}
+
 /// A node's status report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeReport {
@@ -94,7 +104,8 @@ pub(crate) struct Candidacy {
     pub(crate) priority: i32,
     /// It changes with each restart.
     pub(crate) boot: u32,
-    pub(crate) is_short_of_space: bool,
+    /// The node would not stay the leader: it is short of disk space, or has broken links with a majority.
+    pub(crate) declines: bool,
     /// It leads by an operator's choice.
     pub(crate) is_pinned: bool,
 }
@@ -119,7 +130,7 @@ pub struct Vitals {
 /// The state of a node's log disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DiskHealth {
-    /// Nothing can be written for now.
+    /// The node stores no entries, because its disk is blocked or the node has diverged.
     pub(crate) is_stuck: bool,
     /// The recent fsync time of the log.
     pub(crate) sync_us: u64,
@@ -128,6 +139,10 @@ pub(crate) struct DiskHealth {
 impl NodeReport {
     pub(crate) fn leader_priority(&self) -> i32 {
         self.candidacy.map_or(0, |candidacy| candidacy.priority)
+    }
+
+    pub(crate) fn can_store(&self) -> bool {
+        self.disk_health.is_none_or(|disk| !disk.is_stuck)
     }
 
     pub(crate) fn encode(&self) -> Bytes {
@@ -264,6 +279,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_raft_state_keeps_its_bytes() {
+        let state = RaftState { term: 3, leads: true, last_index: 69, would_vote: false };
+        assert_eq!(encode(&state), [3, 1, 69, 0][..]);
+    }
+
+    #[test]
     fn a_report_is_compatible_with_versions_without_fitness() {
         let old = NodeReport {
             client_url: "http://n1".into(),
@@ -285,7 +306,7 @@ mod tests {
         let plain_callers =
             vec![PlainCaller { address: [10, 0, 0, 1].into(), caller: None, last_seen_ms: 5 }];
         let vitals = Some(Vitals { free_bytes: 7, ..Vitals::default() });
-        let candidacy = Some(Candidacy { priority: -1, boot: 2, is_short_of_space: false, is_pinned: true });
+        let candidacy = Some(Candidacy { priority: -1, boot: 2, declines: false, is_pinned: true });
         let new = NodeReport { disk_health, stalled, plain_callers, vitals, candidacy, ..old.clone() };
         assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
         assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));

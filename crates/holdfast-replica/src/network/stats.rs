@@ -66,6 +66,8 @@ pub struct PeerCounters {
     pub connects: Counter,
     /// Failed outgoing connections.
     pub connects_failed: Counter,
+    /// Responses on the forwarding lane, including failures and late responses.
+    pub(crate) forward_responses: Counter,
     /// Round-trip times on the consensus lane. Appends include the peer's fsync.
     pub round_trips: LatencyHistogram,
 }

@@ -9,6 +9,7 @@ use openraft::impls::BasicNode;
 use openraft::rt::WatchReceiver;
 
 use crate::network::messages::OperatorRequest;
+use crate::raft::codec;
 use crate::raft::flushes::Flushes;
 use crate::raft::leadership::Leadership;
 use crate::raft::snapshots::SnapshotStore;
@@ -83,6 +84,21 @@ impl<R: Runtime> Consensus<R> {
         (applied, index(&metrics.cluster_committed).max(applied))
     }
 
+    /// The last committed entry, as the Raft core has it. `None` if the core has stopped.
+    pub(crate) async fn commit(&self) -> Option<Commit> {
+        let commit = self.raft.with_raft_state(|state| {
+            Commit::new::<R>(state.vote_ref().leader_id().term, state.local_committed())
+        });
+        commit.await.ok()
+    }
+
+    /// Like [`Self::commit`], but without waiting. The current term and the entry may each be slightly out of date.
+    pub(crate) fn published_commit(&self) -> Commit {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        Commit::new::<R>(metrics.current_term, metrics.local_committed.as_ref())
+    }
+
     /// Feeds `role_changes` from openraft's metrics, which also change with each append. Returns why the core has stopped.
     pub(crate) async fn publish_role_changes(&self) -> String {
         let mut metrics = self.raft.server_metrics();
@@ -99,6 +115,22 @@ impl<R: Runtime> Consensus<R> {
                 return self.failure().unwrap_or_else(|| "the core has stopped".into());
             }
         }
+    }
+}
+
+/// The term and index of a node's last committed entry, which are 0 if it has none.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Commit {
+    pub(crate) term: u64,
+    pub(crate) index: u64,
+    /// The node's own term. The entry was committed in this term or an earlier one.
+    pub(crate) current_term: u64,
+}
+
+impl Commit {
+    fn new<R: Runtime>(current_term: u64, committed: Option<&LogId<R>>) -> Self {
+        let (term, index) = committed.map(codec::pair_of::<R>).unwrap_or_default();
+        Self { term, index, current_term }
     }
 }
 
@@ -121,6 +153,11 @@ impl MemberList {
 
     pub(crate) fn voters(&self) -> BTreeSet<NodeId> {
         self.0.voter_ids().collect()
+    }
+
+    /// Whether these nodes could elect a leader. During a membership change, that takes a majority of both sets of voters.
+    pub(crate) fn is_quorum(&self, nodes: &BTreeSet<NodeId>) -> bool {
+        self.0.get_joint_config().iter().all(|voters| 2 * voters.intersection(nodes).count() > voters.len())
     }
 
     /// Whether the current joint configuration belongs to this request.

@@ -10,6 +10,7 @@ use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::raft::founding::FOUNDER;
+use crate::raft::leader_faults::{LeaderFaults, LeaderTerm};
 use crate::raft::leading::Leading;
 use crate::raft::listener::Progress;
 use crate::raft::state_machine::Raft;
@@ -24,7 +25,7 @@ pub(crate) enum Leader<R: Runtime> {
     /// This node, and it may stamp commands.
     Me(Leading<R>),
     Other(PeerAddress),
-    /// No leader has a quorum, for this reason.
+    /// This node has no usable leader, for this reason.
     Nobody(&'static str),
 }
 
@@ -48,6 +49,9 @@ pub(crate) struct Leadership<R: Runtime> {
     /// The latest term and cluster time received from a leader.
     leader_time: Mutex<(u64, ClusterTime)>,
     wall_clock: fn() -> u64,
+    pub(crate) faults: LeaderFaults<R>,
+    /// The newest leader that has sent this node an append, even if Raft rejected the append.
+    pub(crate) last_sender: Watched<Option<LeaderTerm>>,
 }
 
 impl<R: Runtime> Leadership<R> {
@@ -69,6 +73,8 @@ impl<R: Runtime> Leadership<R> {
             led: Mutex::new(None),
             leader_time: Mutex::default(),
             wall_clock,
+            faults: LeaderFaults::new(),
+            last_sender: Watched::new(None),
         }
     }
 
@@ -103,12 +109,34 @@ impl<R: Runtime> Leadership<R> {
         metrics.current_term == term && metrics.current_leader.is_some_and(|leader| leader != self.node)
     }
 
+    pub(crate) fn note_sender(&self, leader: LeaderTerm) {
+        self.last_sender.change(|last| {
+            last.is_none_or(|last| last.term <= leader.term) && last.replace(leader) != Some(leader)
+        });
+    }
+
+    /// The leader that this node follows, if that leader is [faulty](crate::raft::leader_faults).
+    pub(crate) fn faulty_leader(&self) -> Option<LeaderTerm> {
+        self.last_sender.get().filter(|leader| self.faults.is_faulty(*leader) && self.follows_in(leader.term))
+    }
+
+    /// The leader that this node follows, if this node's requests do not reach it.
+    pub(crate) fn unreachable_leader(&self) -> Option<PeerAddress> {
+        let leader = self.faulty_leader().filter(|leader| self.faults.is_unreachable(leader.node))?;
+        self.address_of(leader.node)
+    }
+
+    pub(crate) fn hears_leader_with_majority(&self) -> bool {
+        self.is_fresh(*self.heard.lock().expect("no holder panics"))
+    }
+
     /// Records an append from the leader. `now` is 0 if its clock has not started.
     pub(crate) fn heard_from_leader(&self, term: u64, now: ClusterTime, has_majority: bool) {
         let at = Some(R::Instant::now());
         *self.last_message.lock().expect("no holder panics") = at;
         if has_majority {
             *self.heard.lock().expect("no holder panics") = at;
+            self.faults.note_majority();
         }
         let mut leader_time = self.leader_time.lock().expect("no holder panics");
         *leader_time = (*leader_time).max((term, now));
@@ -150,7 +178,7 @@ impl<R: Runtime> Leadership<R> {
         self.leading.watch()
     }
 
-    /// The current leader, if it has a quorum.
+    /// The current leader, if it has a quorum and this node can reach it.
     pub(crate) fn leader(&self) -> Leader<R> {
         // Borrow only once: a nested borrow deadlocks with a waiting writer.
         let metrics = self.raft.metrics();
@@ -165,8 +193,11 @@ impl<R: Runtime> Leadership<R> {
                 None => Leader::Nobody("this node has just been elected"),
             };
         }
-        if !self.is_fresh(*self.heard.lock().expect("no holder panics")) {
+        if !self.hears_leader_with_majority() {
             return Leader::Nobody("the leader is silent or has no majority");
+        }
+        if self.faults.is_unreachable(leader) {
+            return Leader::Nobody("this node cannot reach the leader");
         }
         match metrics.membership_config.membership().get_node(&leader) {
             Some(node) => Leader::Other(PeerAddress { node: leader, addr: node.addr.clone() }),

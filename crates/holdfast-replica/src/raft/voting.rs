@@ -9,8 +9,10 @@ use openraft::errors::RaftError;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft_rt::Instant as _;
 
+use crate::network::messages::RaftState;
 use crate::raft::consensus::Consensus;
 use crate::raft::founding::FOUNDER;
+use crate::raft::leader_faults::LeaderTerm;
 use crate::raft::types::{Types, VoteOf};
 use crate::runtime::env::Runtime;
 
@@ -22,6 +24,7 @@ pub(crate) struct Ballot<R: Runtime> {
     /// When the vote was cast, or its leader was last heard.
     pub(crate) touched: Option<R::Instant>,
     pub(crate) leads: bool,
+    last_index: u64,
 }
 
 impl<R: Runtime> Ballot<R> {
@@ -37,8 +40,20 @@ impl<R: Runtime> Consensus<R> {
             vote: *state.vote_ref(),
             touched: state.vote_last_modified(),
             leads: state.server_state.is_leader(),
+            last_index: state.log_ids.last().map_or(0, |last| last.index),
         });
         Ok(ballot.await?)
+    }
+
+    /// `None` if the core has stopped.
+    pub(crate) async fn state(&self) -> Option<RaftState> {
+        let ballot = self.ballot().await.ok()?;
+        Some(RaftState {
+            term: ballot.vote.leader_id().term,
+            leads: ballot.leads,
+            last_index: ballot.last_index,
+            would_vote: !ballot.leads && (!ballot.vote.committed || self.is_lease_over(&ballot)),
+        })
     }
 
     pub(crate) async fn answer_vote(&self, mut request: VoteRequest<Types<R>>) -> Answer<R> {
@@ -73,7 +88,8 @@ impl<R: Runtime> Consensus<R> {
 
     fn is_lease_over(&self, ballot: &Ballot<R>) -> bool {
         let was_ended = ballot.touched <= Some(*self.lease_ended.lock().expect("no holder panics"));
-        (was_ended || ballot.age() >= self.leadership.lease())
+        let is_faulty = self.leadership.faults.is_faulty(LeaderTerm::of::<R>(&ballot.vote));
+        (was_ended || is_faulty || ballot.age() >= self.leadership.lease())
             && !(ballot.leads && self.leadership.has_majority())
     }
 }

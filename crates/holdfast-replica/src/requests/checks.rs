@@ -39,6 +39,7 @@ macro_rules! checks {
 
 checks! {
     Running            "running"             Unready  Unsafe Some("HoldfastNotReady");
+    Diverged           "diverged"            Unready  Unsafe Some("HoldfastDiverged");
     Membership         "membership"          Unready  Unsafe Some("HoldfastNotReady");
     Log                "log"                 Unready  Unsafe Some("HoldfastLogUnwritable");
     DiskFull           "disk_full"           Unready  Unsafe Some("HoldfastDiskFull");

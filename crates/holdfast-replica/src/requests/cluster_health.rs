@@ -90,8 +90,10 @@ impl Observations<'_> {
         }
         let voters = self.members.iter().filter(|member| member.voter);
         let reached = voters.clone().filter(|member| member.role.is_some()).count();
+        let voting =
+            reached - voters.clone().filter(|member| member.failure(CheckKind::Diverged).is_some()).count();
         let all = voters.count();
-        if reached < all && reached == all / 2 + 1 {
+        if voting < all && voting == all / 2 + 1 {
             reasons.push("if one more voter fails, the cluster stops".into());
         }
         if self.no_leader.is_some() && all - reached > all / 2 {
@@ -112,6 +114,9 @@ impl Observations<'_> {
                 draining.map(|member| format!("{} is shutting down", member.name())).collect()
             }
             CheckKind::Leader | CheckKind::Recovery if self.no_leader.is_some() => Vec::new(),
+            CheckKind::Diverged => {
+                failures.map(|(member, detail)| format!("{}: {detail}", member.name())).collect()
+            }
             CheckKind::Followers => self.stalled.clone(),
             CheckKind::OtherClusters if !self.other_clusters.is_empty() => self.other_clusters.clone(),
             // Released scripts know these reasons by their first words.
@@ -185,7 +190,8 @@ mod tests {
         for kind in CheckKind::ALL {
             let health = health_if_fails(kind.name(), &[2]);
             assert_eq!(CheckKind::named(kind.name()), Some(*kind));
-            assert_eq!(health.reasons.len() + health.hints.len(), 1, "{kind:?}");
+            let lost_voters = usize::from(*kind == CheckKind::Diverged);
+            assert_eq!(health.reasons.len() + health.hints.len(), 1 + lost_voters, "{kind:?}");
             assert_eq!(health.status == HealthStatus::Ok, kind.severity() == Severity::Hint, "{kind:?}");
             assert_eq!(health.unready == [2], kind.severity() == Severity::Unready, "{kind:?}");
             assert_eq!(health.restart_blockers.is_empty(), kind.restart() == Restart::Safe, "{kind:?}");

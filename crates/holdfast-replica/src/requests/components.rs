@@ -77,7 +77,7 @@ pub(crate) struct Components<R: Runtime> {
 impl<R: Runtime> Components<R> {
     pub(crate) fn check_serving(&self) -> Result<(), Unanswered> {
         if self.node.is_draining.get() {
-            return Err(Unanswered::Closing);
+            return Err(self.node.divergence().map_or(Unanswered::Closing, Unanswered::NoLeader));
         }
         // The cluster may have begun since the last bootstrap round.
         self.bootstrap.check().or_else(|refused| match self.consensus.leadership.leader() {

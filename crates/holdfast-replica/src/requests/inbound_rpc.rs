@@ -6,13 +6,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use openraft::raft::{TransferLeaderRequest, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use openraft::storage::Snapshot;
 use openraft_rt::Instant as _;
 
+use crate::leader::peer_contacts::Direction;
+use crate::membership::divergence;
 use crate::network::messages::{self, ClaimCall, OperateCall, ProposeCall, ReadIndexReply};
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
+use crate::raft::leader_faults::LeaderTerm;
 use crate::raft::network::{ChunkCall, ChunkReply};
 use crate::raft::types::Types;
 use crate::raft::wire::{AppendCall, AppendReply, Wire};
@@ -46,7 +49,7 @@ impl<R: Runtime> Incoming<R> {
     }
 }
 
-/// A reply that no caller can decode: for malformed calls, removed nodes, premature vote requests and at a refused node.
+/// A reply that no caller can decode: for malformed calls, removed nodes, ignored leaders, premature vote requests and at a refused node.
 const MALFORMED: Bytes = Bytes::new();
 
 impl<R: Runtime> Service<R> {
@@ -58,30 +61,57 @@ impl<R: Runtime> Service<R> {
         let Some(AppendCall { has_majority, now, request, stored }) = AppendCall::<R>::decode(&body) else {
             return MALFORMED;
         };
-        let term = request.vote.leader_id().term;
+        let Components { node, consensus, .. } = &*self.inner;
+        let leadership = &consensus.leadership;
+        let leader @ LeaderTerm { term, .. } = LeaderTerm::of::<R>(&request.vote);
         // Up to 0.4.0, the stream of an old term can carry a later term's commit. It would commit overwritten entries.
         if request.leader_commit.is_some_and(|commit| codec::pair_of::<R>(&commit).0 > term) {
+            return MALFORMED;
+        }
+        divergence::check_entries(node, consensus, leader, named_entries::<R>(&request)).await;
+        if node.is_refused() {
+            return MALFORMED;
+        }
+        leadership.note_sender(leader);
+        if self.is_second_leader(leader) {
             return MALFORMED;
         }
         if let Some(stored) = stored {
             self.inner.boots.leaders_logs.note(from, stored);
         }
         // Recorded before the write, so that a follower with a stuck disk keeps forwarding calls.
-        let is_known = self.inner.consensus.leadership.follows_in(term);
+        let is_known = leadership.follows_in(term);
         if is_known {
-            self.inner.consensus.leadership.heard_from_leader(term, now, has_majority);
+            leadership.heard_from_leader(term, now, has_majority);
         }
+        if is_known && leadership.faults.is_ignored(leader) {
+            return MALFORMED;
+        }
+        let arrived_without_majority = (!has_majority).then(R::Instant::now);
         let is_heartbeat = request.entries.is_empty();
-        let earlier_flushes = self.inner.consensus.flushes.earlier();
-        let answer = self.inner.consensus.raft.append_entries(request).await.map(AppendReply::<R>::of);
+        let earlier_flushes = consensus.flushes.earlier();
+        let answer = consensus.raft.append_entries(request).await.map(AppendReply::<R>::of);
         if is_heartbeat && matches!(answer, Ok(AppendReply::Success)) {
             earlier_flushes.await;
         }
         let is_my_leader = matches!(&answer, Ok(answer) if !matches!(answer, AppendReply::HigherVote(_)));
         if is_my_leader && !is_known {
-            self.inner.consensus.leadership.heard_from_leader(term, now, has_majority);
+            leadership.heard_from_leader(term, now, has_majority);
+        }
+        if is_my_leader && let Some(arrived) = arrived_without_majority {
+            let timeout = leadership.lease().max(leadership.election_time());
+            leadership.faults.note_no_majority(leader, arrived, timeout);
         }
         result(answer)
+    }
+
+    /// Whether this node has already accepted a different leader in that term, which only a rollback can cause.
+    ///
+    /// openraft would treat the two as the same leader. So the messages are dropped, and the leader probe looks for proof of divergence.
+    fn is_second_leader(&self, leader: LeaderTerm) -> bool {
+        let saved = self.inner.storage.log.vote().and_then(|vote| codec::decode_vote::<R>(&vote).ok());
+        let first = saved.filter(|vote| vote.committed).map(|vote| LeaderTerm::of::<R>(&vote));
+        first.is_some_and(|first| first.term == leader.term && first.node != leader.node)
     }
 
     async fn vote(&self, from: NodeId, body: Bytes) -> Bytes {
@@ -114,6 +144,23 @@ impl<R: Runtime> Service<R> {
         }
     }
 
+    fn status(&self, from: NodeId) -> Bytes {
+        self.inner.reports.contacts.note(from, Direction::Incoming);
+        self.inner.report().encode()
+    }
+
+    async fn raft_state(&self, from: NodeId) -> Bytes {
+        let Some(mut state) = self.inner.consensus.state().await else { return MALFORMED };
+        // A successor that this node cannot reach would be replaced in turn, and the leadership could circle forever.
+        state.would_vote = state.would_vote && self.inner.bootstrap.may_vote() && self.can_reach(from).await;
+        messages::encode(&state)
+    }
+
+    async fn can_reach(&self, node: NodeId) -> bool {
+        let Some(address) = self.inner.consensus.leadership.address_of(node) else { return false };
+        self.inner.reports.of(&address).await.is_some()
+    }
+
     async fn transfer_leader(&self, body: Bytes) -> Bytes {
         match TransferLeaderRequest::<Types<R>>::decode(&body) {
             Some(request) => result(self.inner.consensus.raft.handle_transfer_leader(request).await),
@@ -130,6 +177,13 @@ impl<R: Runtime> Service<R> {
     async fn take_chunk(&self, from: NodeId, chunk: ChunkCall) -> std::io::Result<ChunkReply> {
         let meta = codec::decode_meta::<R>(&chunk.meta)?;
         let vote = codec::decode_vote::<R>(&chunk.vote)?;
+        let Components { node, consensus, .. } = &*self.inner;
+        let last = meta.last_log_id.as_ref().map(codec::pair_of::<R>);
+        let leader = LeaderTerm::of::<R>(&vote);
+        divergence::check_entries(node, consensus, leader, last.into_iter()).await;
+        if node.is_refused() || self.is_second_leader(leader) {
+            return Ok(ChunkReply::Failed("the follower's history contradicts the leader's".into()));
+        }
         let current = self.incoming.lock().expect("no holder panics").take();
         let mut incoming = match current {
             _ if chunk.number == 0 => {
@@ -191,6 +245,14 @@ impl<R: Runtime> Service<R> {
     }
 }
 
+/// The term and index of each entry of the leader's log that an append names.
+fn named_entries<R: Runtime>(
+    request: &AppendEntriesRequest<Types<R>>,
+) -> impl Iterator<Item = (u64, u64)> + Clone + Send {
+    let sent = request.entries.iter().map(|entry| &entry.log_id);
+    sent.chain(&request.prev_log_id).chain(&request.leader_commit).map(codec::pair_of::<R>)
+}
+
 fn result<T: Wire, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
     answer.map_err(|error| error.to_string()).encode()
 }
@@ -209,10 +271,13 @@ impl<R: Runtime> PeerService for SharedService<R> {
         let service = self.0.clone();
         async move {
             match kind {
+                // A node that has diverged still reports, so that every member's health shows the cause.
+                CallKind::Status if service.inner.node.divergence().is_some() => service.status(from),
                 _ if service.inner.node.is_refused() => MALFORMED,
                 CallKind::Append => service.append(from, body).await,
                 CallKind::Vote => service.vote(from, body).await,
                 CallKind::PreVote => service.pre_vote(from, body).await,
+                CallKind::RaftState => service.raft_state(from).await,
                 CallKind::TransferLeader => service.transfer_leader(body).await,
                 CallKind::SnapshotChunk => service.snapshot_chunk(from, body).await,
                 CallKind::Propose => service.propose(from, body).await,
@@ -232,7 +297,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
                 }
                 CallKind::WallClock => messages::encode(&(service.inner.node.wall_clock)()),
                 CallKind::Claim => service.claim(body).await,
-                CallKind::Status => service.inner.report().encode(),
+                CallKind::Status => service.status(from),
                 CallKind::Operate => service.operate(body).await,
                 CallKind::Introduce => messages::encode(&service.inner.bootstrap.introduce(from)),
             }
@@ -249,7 +314,6 @@ mod tests {
     use holdfast_core::ClusterTime;
     use holdfast_core::{ClusterId, LockTable, StorageId, VersionRange};
     use openraft::EntryPayload;
-    use openraft::raft::AppendEntriesRequest;
     use openraft_rt_tokio::TokioRuntime;
 
     use super::*;

@@ -7,7 +7,7 @@ use crate::network::messages::NodeReport;
 use crate::raft::leadership::Leader;
 use crate::requests::checks::CheckKind;
 use crate::requests::components::Components;
-use crate::runtime::env::Runtime;
+use crate::runtime::env::{PeerAddress, Runtime};
 use crate::storage::space::{SPACE_BYTES_LOW, SPACE_BYTES_MIN};
 
 /// A larger lag is reported, in log entries.
@@ -59,10 +59,12 @@ impl<R: Runtime> Components<R> {
         let stuck = self.storage.log_disk_stats.stuck();
         // Registration follows recovery, so this covers both.
         let is_registered = self.node.is_registered.load(Ordering::Relaxed);
+        let divergence = self.node.divergence();
+        let is_shutting_down = self.node.is_draining.get() && divergence.is_none();
         vec![
             Check {
                 kind: CheckKind::Running,
-                failure: self.node.is_draining.get().then(|| "the node is shutting down".into()),
+                failure: is_shutting_down.then(|| "the node is shutting down".into()),
                 detail: String::new(),
             },
             Check {
@@ -83,14 +85,24 @@ impl<R: Runtime> Components<R> {
             Check { kind: CheckKind::Leader, failure: self.missing_leader(), detail: self.describe_leader() },
             Check {
                 kind: CheckKind::Recovery,
-                failure: (!is_registered).then(|| "the node is still catching up after its start".into()),
+                failure: (!is_registered && !self.node.is_refused())
+                    .then(|| "the node is still catching up after its start".into()),
                 detail: format!("{applied} of {committed} entries applied"),
             },
+            Check { kind: CheckKind::Diverged, failure: divergence, detail: String::new() },
         ]
     }
 
     pub(super) fn missing_leader(&self) -> Option<String> {
         let Leader::Nobody(why) = self.consensus.leadership.leader() else { return None };
+        if self.node.is_refused() {
+            return Some("this node no longer follows a leader".into());
+        }
+        if let Some(PeerAddress { node, addr }) = self.consensus.leadership.unreachable_leader() {
+            return Some(format!(
+                "this node cannot reach the leader, node {node}, at {addr}. Check the firewall and the route to that peer port"
+            ));
+        }
         Some(
             self.bootstrap
                 .obstacle()
@@ -102,6 +114,7 @@ impl<R: Runtime> Components<R> {
         match self.consensus.leadership.leader() {
             Leader::Me(leading) => format!("this node leads in term {}", leading.term),
             Leader::Other(leader) => format!("node {} at {}", leader.node, leader.addr),
+            Leader::Nobody(_) if self.consensus.leadership.hears_leader_with_majority() => String::new(),
             Leader::Nobody(_) => match self.consensus.leadership.silence() {
                 Some(silence) => format!("none heard of for {} s", silence.as_secs()),
                 None => "none heard of since the start".into(),

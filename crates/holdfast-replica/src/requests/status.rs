@@ -27,7 +27,7 @@ pub struct NodeStatus {
     pub checks: Vec<Check>,
     /// Problems that do not affect readiness.
     pub warnings: Vec<Warning>,
-    /// The first failed check's reason.
+    /// The main reason why the node is not ready.
     pub not_ready: Option<String>,
     /// The cluster version that this node has applied.
     pub cluster_version: ClusterVersion,
@@ -136,7 +136,8 @@ impl<R: Runtime> Replica<R> {
         let inner = &self.0;
         let checks = inner.checks();
         let warnings = inner.warnings();
-        let not_ready = checks.iter().find_map(|check| check.failure.clone());
+        let not_ready =
+            inner.node.divergence().or_else(|| checks.iter().find_map(|check| check.failure.clone()));
         let leader_silence = inner.consensus.leadership.silence();
         let (follower_silence, snapshot_age) = (inner.reports.follower_silence(), inner.snapshot_age());
         let wall_clock_ahead_ms = inner.clock.wall_clock_ahead_ms();
@@ -164,7 +165,7 @@ impl<R: Runtime> Replica<R> {
             leader_silence,
             voters: voters.len() as u64,
             learners: members.iter().filter(|id| !voters.contains(id)).count() as u64,
-            is_leader: inner.consensus.leadership.leading().is_some(),
+            is_leader: inner.consensus.leadership.leading().is_some() && !inner.node.is_refused(),
             leader_id: elected(metrics.current_leader),
             term: metrics.current_term,
             leader_changes: inner.clock.leader_changes.load(Ordering::Relaxed),

@@ -158,6 +158,8 @@ pub enum CallKind {
     Question = 23,
     /// Asks for the wall clock, since cluster version 4.
     WallClock = 24,
+    /// Asks for the term, the role and the end of the log. Versions up to 0.5.0 respond with a failure.
+    RaftState = 25,
 }
 
 /// Why a call brought no answer.

@@ -4,6 +4,7 @@ use std::sync::atomic::AtomicBool;
 
 use holdfast_core::{StorageId, VersionRange};
 
+use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::NodeId;
 use crate::runtime::settings::Timing;
 use crate::runtime::watch::Watched;
@@ -33,8 +34,8 @@ pub(crate) struct LocalNode {
     pub(crate) is_draining: Watched<bool>,
     /// The message for the operator, once the node knows that it was removed from the cluster.
     pub(crate) removed: Watched<Option<String>>,
-    /// Why the cluster has refused this data directory for good. The node stops once it has saved that.
-    pub(crate) refusal: Watched<Option<String>>,
+    /// Why this data directory can never take part in its cluster again.
+    pub(crate) refusal: Watched<Option<DirectoryRefusal>>,
     /// Why the node must stop.
     pub(crate) failure: Watched<Option<String>>,
 }
@@ -45,14 +46,19 @@ impl LocalNode {
         self.failure.change(|failure| failure.is_none() && failure.replace(why.into()).is_none());
     }
 
-    /// Stops the node, and prevents every later start on its data directory. Only its own cluster may cause this.
-    pub(crate) fn refuse_directory(&self, why: impl Into<String>) {
-        self.refusal.change(|refusal| refusal.is_none() && refusal.replace(why.into()).is_none());
+    /// Takes the data directory out of service permanently. Only its own cluster may cause this. The first reason is kept.
+    pub(crate) fn refuse_directory(&self, why: DirectoryRefusal) {
+        self.refusal.change(|refusal| refusal.is_none() && refusal.replace(why).is_none());
         self.is_draining.set(true);
     }
 
     pub(crate) fn is_refused(&self) -> bool {
         self.refusal.get().is_some()
+    }
+
+    /// The message for the operator, if this node has diverged from its cluster.
+    pub(crate) fn divergence(&self) -> Option<String> {
+        self.refusal.get().filter(DirectoryRefusal::is_divergence).map(|refusal| refusal.to_string())
     }
 
     pub(crate) async fn drained(&self) {
@@ -66,7 +72,8 @@ impl LocalNode {
              start it with an empty data directory, an id that was never used, and --join",
             self.id
         );
-        if self.removed.get().is_none() {
+        // A node that has diverged may have the only intact data, so its own advice stays.
+        if self.removed.get().is_none() && !self.is_refused() {
             tracing::error!("{why}");
             self.removed.set(Some(why));
         }

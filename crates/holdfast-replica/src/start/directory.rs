@@ -8,6 +8,7 @@ use holdfast_core::StorageId;
 use crate::network::{ClusterAncestry, Hello, PeerDirectory, Refusal, RefusalReason};
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
+use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::start::open::OpenFolder;
 
@@ -99,7 +100,7 @@ impl<R: Runtime> PeerDirectory for Directory<R> {
 
     fn on_directory_refused(&self, text: &str) {
         if let Some(inner) = self.inner() {
-            inner.node.refuse_directory(text);
+            inner.node.refuse_directory(DirectoryRefusal::parse(text));
         }
     }
 

@@ -12,6 +12,7 @@ use crate::network::{BootRecord, Hello, PeerIdentity};
 use crate::raft::codec::{self, raised_by};
 use crate::raft::log_store::durable;
 use crate::raft::snapshots::version_of;
+use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
 use crate::runtime::watch::Watched;
 use crate::storage::identity::{Identity, IdentityError};
@@ -47,6 +48,8 @@ pub struct OpenFolder {
     pub(crate) registered: BTreeMap<NodeId, StorageId>,
     /// The lineage, including this boot.
     pub(crate) lineage: Watched<Lineage>,
+    /// Set if the node had diverged from its cluster before this start.
+    pub(crate) divergence: Option<DirectoryRefusal>,
 }
 
 impl OpenFolder {
@@ -88,7 +91,7 @@ impl OpenFolder {
             None => Identity::create(&*disk, node_id, random_u128::<R>()).await.map_err(damaged)?,
         };
         check_supported(identity.version, supported_versions)?;
-        check_not_refused(&*disk)?;
+        let divergence = load_divergence(&*disk)?;
         let mut lineage = Lineage::load(&*disk);
         let last_boot = lineage.boots.iter().map(|record| record.boot).max().unwrap_or(0);
         let opened = Log::open_after_boot(disk.clone(), identity.storage_id, limits, last_boot);
@@ -143,6 +146,7 @@ impl OpenFolder {
             version,
             registered,
             lineage,
+            divergence,
         })
     }
 
@@ -186,13 +190,15 @@ pub(super) fn damaged(error: impl std::fmt::Display) -> OpenError {
     OpenError::Damaged(error.to_string())
 }
 
-fn check_not_refused(disk: &dyn Disk) -> Result<(), OpenError> {
-    let Some(why) = refusal::load(disk).map_err(damaged)? else { return Ok(()) };
-    Err(OpenError::Damaged(format!(
-        "the cluster has refused this data directory for good ({}): {why}. If the other voters are lost, `holdfast \
-         recover` still works on it",
-        refusal::FILE
-    )))
+/// Fails if a member has refused the directory. A node that has diverged starts, so that health and alerts can report it.
+fn load_divergence(disk: &dyn Disk) -> Result<Option<DirectoryRefusal>, OpenError> {
+    match refusal::load(disk).map_err(damaged)?.as_deref().map(DirectoryRefusal::parse) {
+        Some(why @ DirectoryRefusal::ByMember(_)) => Err(OpenError::Damaged(format!(
+            "the cluster has refused this data directory for good ({}): {why}",
+            refusal::FILE
+        ))),
+        divergence => Ok(divergence),
+    }
 }
 
 fn check_supported(version: ClusterVersion, supported_versions: VersionRange) -> Result<(), OpenError> {

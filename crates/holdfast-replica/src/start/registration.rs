@@ -9,6 +9,7 @@ use holdfast_core::{ClusterId, ClusterVersion, Op, Rejection, StorageId};
 use crate::network::PeerIdentity;
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
+use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::{Runtime, random_u128};
 use crate::runtime::settings::CALL_TIMEOUT;
 use crate::storage::identity::Identity;
@@ -62,11 +63,8 @@ impl<R: Runtime> Components<R> {
             match self.proposals.propose(&register, CALL_TIMEOUT).await {
                 Ok(Ok(_)) => return true,
                 Ok(Err(Rejection::ForeignStorage)) => {
-                    self.node.refuse_directory(format!(
-                        "node id {} belongs to another data directory. Remove that node from the cluster, then let \
-                         this one join with an id that was never used",
-                        self.node.id
-                    ));
+                    let cause = format!("node id {} belongs to another data directory", self.node.id);
+                    self.node.refuse_directory(DirectoryRefusal::ByMember(cause));
                     return false;
                 }
                 Ok(Err(_)) | Err(_) => R::sleep(Duration::from_millis(200)).await,

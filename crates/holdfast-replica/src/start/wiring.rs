@@ -15,11 +15,13 @@ use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::apply::waiters::Waiters;
 use crate::leader::clock::LeaderClock;
 use crate::leader::leader_transfer::LeaderTransfer;
+use crate::leader::peer_contacts::PeerContacts;
 use crate::leader::reports::Reports;
 use crate::leader::stalled_followers::FollowerProgress;
 use crate::leader::{heartbeats, waiter_liveness};
 use crate::maintenance::background::Housekeeper;
 use crate::maintenance::elections::Elections;
+use crate::maintenance::{faulty_leader, leader_probe};
 use crate::membership::boots::{BootTracker, LeadersLogs};
 use crate::membership::bootstrap::{Bootstrap, BootstrapState};
 use crate::membership::members::{ChangeLock, Members};
@@ -112,7 +114,7 @@ impl<R: Runtime> Replica<R> {
 }
 
 fn local_node(parts: &ReplicaParts) -> LocalNode {
-    let OpenFolder { identity, log, supported_versions, .. } = &parts.folder;
+    let OpenFolder { identity, log, supported_versions, divergence, .. } = &parts.folder;
     LocalNode {
         id: identity.node_id,
         boot: u32::try_from(log.boot()).unwrap_or(u32::MAX),
@@ -127,9 +129,9 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         has_recovered: Watched::new(false),
         is_registered: false.into(),
         is_leaving: Watched::new(false),
-        is_draining: Watched::new(false),
+        is_draining: Watched::new(divergence.is_some()),
         removed: Watched::new(None),
-        refusal: Watched::new(None),
+        refusal: Watched::new(divergence.clone()),
         failure: Watched::new(None),
     }
 }
@@ -230,6 +232,7 @@ async fn assemble<R: Runtime>(
         transport: transport.clone(),
         peer_stats: parts.peer_stats.clone(),
         followers: FollowerProgress::new(consensus.clone()),
+        contacts: PeerContacts::new(),
         vitals: Mutex::default(),
         priorities: Mutex::default(),
         pinned_at: Mutex::default(),
@@ -360,6 +363,8 @@ fn start_tasks<R: Runtime>(
     tasks.start("other clusters", components.other_clusters.clone().run());
     tasks.start("boots", bootstrap.clone().sync_boots());
     tasks.start_finite("version", components.members.clone().raise_version());
+    tasks.start("leader probe", leader_probe::run(components.reports.clone()));
+    tasks.start("faulty leader", faulty_leader::run(components.reports.clone(), bootstrap.clone()));
     tasks.start_finite("elections", components.election.clone().run(parts.lost_peers));
 }
 

@@ -1,7 +1,7 @@
 //! The refusal file, which marks a data directory that its cluster has refused for good.
 //!
 //! Only the file's existence counts, so that neither a full disk nor a power cut can leave half a mark. Its text is the
-//! reason, for the operator.
+//! reason, for the operator. If the reason is divergence, the node still starts, but only to report it.
 
 use std::io;
 use std::sync::Arc;
@@ -11,8 +11,8 @@ use crate::storage::disk::{blocking, run};
 
 pub(crate) const FILE: &str = "refused.hf";
 const LEN_MAX: usize = 4 << 10;
-const UNKNOWN_REASON: &str = "the reason was not saved. Remove the node from the cluster, then let it join with an empty \
-                              data directory and an id that was never used";
+const UNKNOWN_REASON: &str = "the reason was not saved, so read the node's earlier log; if that reports divergence, \
+                              follow its advice instead of this message";
 
 /// Why the data directory was refused, if it was.
 pub(crate) fn load(disk: &dyn Disk) -> io::Result<Option<String>> {
@@ -24,13 +24,17 @@ pub(crate) fn load(disk: &dyn Disk) -> io::Result<Option<String>> {
     Ok(Some(text.strip_suffix('\n').unwrap_or(UNKNOWN_REASON).to_owned()))
 }
 
-/// Marks the data directory durably. It may be repeated after an error.
+/// Marks the data directory durably. Repeating it keeps the first reason.
 pub(crate) async fn save(disk: &Arc<dyn Disk>, reason: &str) -> io::Result<()> {
     let file = || FILE.to_owned();
-    if blocking(disk, load).await?.is_none() {
+    let saved = blocking(disk, load).await?;
+    if saved.is_none() {
         run(&**disk, DiskLane::Bulk, vec![DiskOp::Create { file: file() }]).await?;
     }
     run(&**disk, DiskLane::Bulk, vec![DiskOp::SyncDir]).await?;
+    if saved.is_some_and(|saved| saved != UNKNOWN_REASON) {
+        return Ok(());
+    }
     let bytes = format!("{reason}\n").into();
     let write_reason = vec![DiskOp::Append { file: file(), bytes }, DiskOp::Sync { file: file() }];
     let _ = run(&**disk, DiskLane::Bulk, write_reason).await; // The mark counts without it.

@@ -32,7 +32,7 @@ async fn readyz_lists_its_checks_as_text_or_json() {
     for answer in [asked, accepted] {
         let checks = answer["checks"].as_array().unwrap();
         let names: Vec<_> = checks.iter().map(|check| &check["name"]).collect();
-        assert_eq!(names, ["running", "membership", "log", "disk", "leader", "recovery"]);
+        assert_eq!(names, ["running", "membership", "log", "disk", "leader", "recovery", "diverged"]);
         assert!(checks.iter().all(|check| check["ok"] == true), "{answer}");
         assert_eq!(answer["status"], "ready");
         assert!(answer["warnings"].is_array());

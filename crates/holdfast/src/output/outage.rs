@@ -20,7 +20,12 @@ pub(crate) fn message(unanswered: &Unanswered, alternative: Option<&str>) -> Str
 /// Like [`message`], for a caller that knows better what has happened.
 pub(crate) fn with_effect(unanswered: &Unanswered, effect: &str, alternative: Option<&str>) -> String {
     let failures = || unanswered.said.iter().map(|(_, failure)| failure.as_str());
-    let (cause, advice, alternative) = if failures().any(is_no_leader) {
+    let (cause, advice, alternative) = if failures().any(is_left_out)
+        && failures().filter(|it| is_no_leader(it)).all(is_left_out)
+    {
+        let advice = "`holdfast cluster status` shows the cause, and which nodes are ready.";
+        ("the nodes that responded cannot use the cluster's leader", advice, None)
+    } else if failures().any(is_no_leader) {
         let cause = "the cluster has no leader; it needs a majority of its nodes to run and reach each other";
         (cause, CHECK_STATUS, alternative)
     } else if failures().any(|failure| failure.starts_with("no answer within")) {
@@ -45,6 +50,11 @@ pub(crate) fn is_refused(unanswered: &Unanswered) -> bool {
 
 fn is_no_leader(failure: &str) -> bool {
     failure.ends_with("(no_leader)")
+}
+
+/// Whether the node rejects requests although the cluster may have a leader.
+fn is_left_out(failure: &str) -> bool {
+    failure.contains("has diverged") || failure.contains("cannot reach the leader")
 }
 
 fn shortened(failure: &str) -> &str {
@@ -73,6 +83,14 @@ mod tests {
                 "Nothing was done. {CHECK_STATUS} Try --stale. (a: Connection refused; b: {failure})"
             );
             assert!(text.starts_with(cause) && text.ends_with(&end), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_node_that_is_left_out_is_not_reported_as_a_cluster_without_a_leader() {
+        for failure in ["this node has diverged (no_leader)", "this node cannot reach the leader (no_leader)"]
+        {
+            assert!(of(&[DEAD, failure]).starts_with("the nodes that responded cannot use"));
         }
     }
 

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_core::{AttemptKey, HoldOptions, LockName, Metadata, Owner, Share, Ttl, Wait};
+use holdfast_core::{AttemptKey, LockName};
 use holdfast_replica::requests::{Attempt, WaitOutcome};
 use holdfast_replica::runtime::env::NodeId;
 
+use crate::attempt::attempt_of;
 use crate::cluster::World;
 use crate::coverage;
 use crate::executor::{self, MS, Nanos, Shared, below, one_in};
@@ -95,16 +96,9 @@ impl Holders {
         let Some(replica) = world.replica(node) else { return };
         self.attempts += 1;
         let wanted = Attempt {
-            caller: None,
             lock: LockName::new(&format!("lock-{lock}")).expect("it is short"),
             key: AttemptKey(u128::from(self.attempts).to_be_bytes()),
-            owner: Owner::default(),
-            ttl: Ttl::from_ms(TTL_MS).expect("within the limits"),
-            wait: Wait::from_ms(0).expect("within the limits"),
-            metadata: Metadata::default(),
-            session: None,
-            share: Share::Exclusive,
-            options: HoldOptions::default(),
+            ..attempt_of(0, TTL_MS, 0)
         };
         let (grants, generation, asked) = (self.grants.clone(), self.generation_of[&node], executor::now());
         executor::spawn_on(node, async move {

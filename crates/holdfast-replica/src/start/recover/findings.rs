@@ -40,6 +40,8 @@ pub struct Findings {
     pub counters: Vec<String>,
     /// Entries that the node's log has lost. The node does not start with such a log.
     pub loss: Option<HighWaterMarkError>,
+    /// Whether the data directory was refused or has diverged. The node does not vote with such a directory.
+    pub is_refused: bool,
     /// The other voters that may be alive.
     pub answering: Vec<ProbeResult>,
 }
@@ -47,7 +49,11 @@ pub struct Findings {
 impl Findings {
     /// Whether the node has its cluster's complete state and can start, so that no recovery is needed.
     pub fn is_whole(&self) -> bool {
-        self.voters == [self.node_id] && self.loss.is_none()
+        self.voters == [self.node_id] && self.is_usable()
+    }
+
+    fn is_usable(&self) -> bool {
+        self.loss.is_none() && !self.is_refused
     }
 
     /// Why a recovery is refused, and what to do instead. None if it is allowed.
@@ -56,8 +62,12 @@ impl Findings {
             return None;
         }
         let living = self.answering.iter().filter(|signs| signs.sign == SignOfLife::Answers).count();
-        let with_this_one = living + usize::from(self.is_voter && self.loss.is_none());
+        let with_this_one = living + usize::from(self.is_voter && self.is_usable());
         let advice = match with_this_one > self.voters.len() / 2 {
+            _ if self.is_refused => {
+                "This node cannot rejoin them. If they have the current data, replace this node instead of recovering it. \
+                 If they are copies or were rolled back, first stop the answering nodes permanently"
+            }
             true => "With this node the cluster has its majority: start this node as usual",
             false => {
                 "First stop the answering nodes permanently, or recover at one of them if its log is longer"

@@ -15,6 +15,7 @@ use crate::storage::identity::Identity;
 use crate::storage::lineage::Lineage;
 use crate::storage::log::Log;
 use crate::storage::node_store::{HighWaterMark, check_high_water_mark};
+use crate::storage::refusal;
 use crate::storage::snapshot_files::SnapshotFiles;
 
 /// A stopped node whose disk was read.
@@ -65,6 +66,7 @@ impl Survivor {
             sessions: table.sessions_len(),
             counters: table.counter_names().map(|name| name.to_string()).collect(),
             loss: check_high_water_mark(&log, mark.as_ref()).err(),
+            is_refused: refusal::load(&*disk).map_err(damaged)?.is_some(),
             answering: Vec::new(),
         };
         let marked = mark.map(|mark| mark.point.index);

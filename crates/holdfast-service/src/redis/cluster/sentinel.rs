@@ -164,7 +164,10 @@ impl RedisService {
         let status = self.service.status();
         let mut failed = status.checks.iter().filter(|check| check.failure.is_some());
         let is_cut_off = failed.any(|check| {
-            matches!(check.kind, CheckKind::Leader | CheckKind::Running | CheckKind::Membership)
+            matches!(
+                check.kind,
+                CheckKind::Leader | CheckKind::Running | CheckKind::Membership | CheckKind::Diverged
+            )
         });
         status.leader_id.filter(|_| !is_cut_off)
     }

@@ -1,0 +1,43 @@
+//! Tracks which peers exchange status reports with this node in both directions.
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use openraft_rt::Instant as _;
+
+use crate::runtime::env::{NodeId, Runtime};
+
+/// Every member asks every other one for its report about every 10 s, to learn its priority.
+const SILENCE_MAX: Duration = Duration::from_secs(13);
+
+/// Which side sent the request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Direction {
+    Incoming,
+    Outgoing,
+}
+
+/// The time of the last status request that got through, for each peer and direction.
+pub(crate) struct PeerContacts<R: Runtime> {
+    started: R::Instant,
+    last: Mutex<BTreeMap<(NodeId, Direction), R::Instant>>,
+}
+
+impl<R: Runtime> PeerContacts<R> {
+    pub(crate) fn new() -> Self {
+        Self { started: R::Instant::now(), last: Mutex::default() }
+    }
+
+    pub(crate) fn note(&self, peer: NodeId, direction: Direction) {
+        self.last.lock().expect("no holder panics").insert((peer, direction), R::Instant::now());
+    }
+
+    /// Whether at least one direction has been silent for too long.
+    pub(crate) fn is_broken(&self, peer: NodeId) -> bool {
+        let last = self.last.lock().expect("no holder panics");
+        let last_contact = |direction| last.get(&(peer, direction)).copied().unwrap_or(self.started);
+        last_contact(Direction::Incoming).min(last_contact(Direction::Outgoing)) + SILENCE_MAX
+            < R::Instant::now()
+    }
+}

@@ -1,0 +1,114 @@
+//! Single partitions, and what must not happen under them. `scripts/simulate --profile partitions` runs all the others.
+
+use super::partition::Breakage::{self, BlocksPort, DropsData};
+use super::*;
+use crate::plan::Profile;
+use crate::scenario::NO_SNAPSHOTS;
+
+fn start(nodes: u64, one_way_ms: u64) -> LoadedCluster {
+    LoadedCluster::start(&begin(), nodes, one_way_ms, &[])
+}
+
+fn begin() -> Plan {
+    executor::begin(1);
+    Plan { tuning: NO_SNAPSHOTS, ..Plan::of(1, Profile::Partitions) }
+}
+
+/// Returns the leader, which has the number 1 in `broken`.
+fn inject(
+    cluster: &mut LoadedCluster,
+    dead: Option<NodeId>,
+    broken: &[(NodeId, NodeId, Breakage)],
+) -> NodeId {
+    let leader = cluster.world.leader().unwrap();
+    Partition { nodes: cluster.world.nodes, dead, broken: broken.into() }
+        .led_by(leader)
+        .inject(&mut cluster.world);
+    leader
+}
+
+#[test]
+fn a_leader_without_a_majority_does_not_keep_its_last_follower() {
+    for one_way_ms in [0, 75] {
+        let mut cluster = start(5, one_way_ms);
+        inject(
+            &mut cluster,
+            Some(5),
+            &[(1, 3), (3, 1), (1, 4), (4, 1)].map(|(from, to)| (from, to, DropsData)),
+        );
+        cluster.observe(3_000);
+        assert!(cluster.observe(WINDOW_MS).granting.len() >= 3);
+        assert_eq!(cluster.end(Vec::new()).violations, []);
+    }
+}
+
+#[test]
+fn a_leader_whose_peer_port_is_blocked_is_replaced() {
+    for one_way_ms in [0, 75] {
+        let mut cluster = start(3, one_way_ms);
+        let broken = vec![(2, 1, BlocksPort), (3, 1, BlocksPort)];
+        let violations = cluster.endure(&Partition { nodes: 3, dead: None, broken });
+        assert_eq!(cluster.end(violations).violations, []);
+    }
+}
+
+#[test]
+fn a_follower_that_cannot_reach_the_leader_says_so_and_recovers_without_requests() {
+    let mut cluster = start(3, 0);
+    let before = cluster.leader_and_term();
+    let leader = inject(&mut cluster, None, &[(2, 1, BlocksPort)]);
+    let follower = cluster.world.replica(leader % 3 + 1).unwrap();
+    assert_eq!(cluster.observe(3_500).always_ready.len(), 3, "a short fault leaves the node ready");
+    cluster.world.run_ms(2_000);
+    assert!(
+        follower.status().not_ready.unwrap().contains(&format!("cannot reach the leader, node {leader}"))
+    );
+    cluster.world.network.with(|links| links.no_new_connections.clear());
+    cluster.world.run_ms(2_500);
+    assert_eq!(follower.status().not_ready, None);
+    assert_eq!(cluster.leader_and_term(), before);
+    drop(follower);
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
+/// This is what overload can look like.
+#[test]
+fn the_leader_stays_ready_when_no_follower_can_connect_to_any_node() {
+    let mut cluster = start(3, 0);
+    let leader = inject(
+        &mut cluster,
+        None,
+        &[(2, 1), (2, 3), (3, 1), (3, 2)].map(|(from, to)| (from, to, BlocksPort)),
+    );
+    for _ in 0..10 {
+        let window = cluster.observe(WINDOW_MS);
+        assert!(window.always_ready.contains(&leader) && window.granting.contains(&leader));
+    }
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
+#[test]
+fn a_preferred_leader_that_a_majority_cannot_reach_does_not_come_back() {
+    let mut cluster = LoadedCluster::start(&begin(), 5, 0, &[(1, 10), (2, 5)]);
+    cluster.world.run_ms(12_000);
+    assert_eq!(inject(&mut cluster, None, &[3, 4, 5].map(|from| (from, 1, BlocksPort))), 1);
+    cluster.world.run_ms(REPLACEMENT_MS);
+    for _ in 0..40 {
+        cluster.world.run_ms(1_000);
+        assert_ne!(cluster.world.leader(), Some(1));
+    }
+    cluster.world.network.with(|links| links.no_new_connections.clear());
+    cluster.world.run_ms(25_000);
+    assert_eq!(cluster.world.leader(), Some(1), "it leads again once its links work");
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
+#[test]
+fn leadership_does_not_circle_in_a_ring_of_one_way_links() {
+    let mut cluster = start(3, 0);
+    let before = cluster.leader_and_term();
+    inject(&mut cluster, None, &[(1, 2, BlocksPort), (2, 3, BlocksPort), (3, 1, BlocksPort)]);
+    cluster.observe(2 * REPLACEMENT_MS);
+    assert_eq!(cluster.leader_and_term(), before);
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
