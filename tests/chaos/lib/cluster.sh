@@ -5,6 +5,8 @@
 
 # A new lock must be granted, and every node be ready, so many seconds after the last fault is gone.
 readonly HEALED_WITHIN=${HEALED_WITHIN:-15}
+# The cluster must adapt to a lasting partition within so many seconds.
+readonly ADAPTED_WITHIN=10
 # When each TTL of the clients (at most 3 s) is over, with a second to spare.
 # shellcheck disable=SC2034 # For scenarios.
 readonly LONGER_THAN_A_LEASE=4
@@ -105,6 +107,17 @@ poll_leader() {
   done
   return 1
 }
+
+# While a fault lasts: each of these nodes must grant a new lock soon.
+expect_grants_at() {
+  local node start=$EPOCHREALTIME
+  for node in "$@"; do wait_until "$ADAPTED_WITHIN" "node $node grants a new lock" grant_a_new_lock "$(url "$node")"; done
+  say "  nodes $* grant locks after $(seconds_since "$start") s"
+}
+
+# While a fault lasts: this node must stop reporting ready soon.
+expect_unready() { wait_until "$ADAPTED_WITHIN" "node $1 is not ready" is_unready "$1"; }
+is_unready() { ! is_ready "$1"; }
 
 # Sets the wall clock of one node forward or back by SECONDS; 0 sets it right. For scenarios with CLOCKS=shimmed.
 set_wall_clock() { printf '%s\n' "$2" >"$WORK/clock-$1"; }

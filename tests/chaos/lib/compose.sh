@@ -21,7 +21,7 @@ docker_compose() {
 
 # Scenarios that need a wire, clocks or disks of their own are for namespaces: containers would have to be made for them.
 # So are those with a limit of memory: that of a container counts the pages of the program's file as well.
-is_for_containers() { ! grep -qE '^export (WIRE|CLOCKS|DISKS|FOLDERS|REDIS|DRIVERS)=|limit_memory' "tests/chaos/scenarios/$1"; }
+is_for_containers() { ! grep -qE '^export (WIRE|CLOCKS|DISKS|FOLDERS|REDIS|DRIVERS|NODES)=|limit_memory' "tests/chaos/scenarios/$1"; }
 
 make_image() {
   WORK=$1

@@ -83,6 +83,9 @@ drop_at() { # NODE, and what to drop, in the language of nft
 cut_one_way() { drop_at "$2" ip saddr "$(address "$1")"; }
 cut() { cut_one_way "$1" "$2" && cut_one_way "$2" "$1"; }
 
+# Node A can no longer connect to the peer port of node B. Connections that B opens still work.
+block_peer_port() { drop_at "$2" ip saddr "$(address "$1")" tcp dport 7201; }
+
 # No node of one list reaches one of the other: split '1 2' '3 4 5'
 split() {
   local a b
