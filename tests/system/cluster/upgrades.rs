@@ -117,6 +117,41 @@ async fn a_rolling_upgrade_from_version_4_fails_no_call_under_load() {
     rolling_upgrade("holdfast-6a26efb", 4).await;
 }
 
+/// The cluster version stays the same, so every node can also go back.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_5_and_back_fails_no_call_under_load() {
+    let released = released_program("holdfast-d42ca9a");
+    let cluster = Setup::nodes(3).make();
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    cluster.ready().await;
+    let load = Load::start(&cluster).await;
+    for program in [holdfast(), released] {
+        for node in cluster.nodes() {
+            restart(node, &program).await;
+        }
+        all_are_at(&cluster, 5).await;
+    }
+    load.stop().await;
+    cluster.equal_digests(&cluster.ids()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_follower_stays_ready_under_a_leader_that_does_not_know_its_probe() {
+    let cluster = Setup::nodes(3).make();
+    cluster.nodes().iter().for_each(|node| node.start_with(&released_program("holdfast-d42ca9a")));
+    cluster.ready().await;
+    let follower = cluster.node(cluster.others(cluster.leader().await)[0]);
+    restart(follower, &holdfast()).await;
+    let failures = r#"holdfast_peer_call_failures_total{lane="forward",outcome="no_answer"}"#;
+    eventually(PATIENCE, "the leader has rejected six probes", async || {
+        follower.client().metric(failures).await.filter(|count| *count >= 6.0)
+    })
+    .await;
+    assert!(follower.is_ready().await);
+}
+
 #[tokio::test]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn the_keys_of_version_3_work_at_every_step_of_an_upgrade() {
