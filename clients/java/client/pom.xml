@@ -4,7 +4,7 @@
   <parent>
     <groupId>example.holdfast</groupId>
     <artifactId>holdfast-parent</artifactId>
-    <version>0.5.0</version>
+    <version>0.6.0</version>
   </parent>
   <artifactId>holdfast-client</artifactId>
   <description>Distributed locks that renew themselves and have a fence</description>
