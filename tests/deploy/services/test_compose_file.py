@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import socket
 import ssl
@@ -84,6 +85,12 @@ class ComposeFile(unittest.TestCase):
             self.assertEqual(lock["state"], "held")
             self.assertEqual(renewal["fence"], grant["fence"])
             self.assertTrue(release["released"])
+
+    def test_the_first_example_of_the_manual_needs_only_the_image(self):
+        (line,) = re.findall(r"(?m)^docker compose exec (.*)", (REPOSITORY / "docs/operate/compose.md").read_text())
+        service, *command = shlex.split(line)
+        with self.compose_up() as project:
+            self.assertEqual(project.services[service].run(*command), "only one of us runs this\n")
 
     def test_containers_reach_each_node_at_its_advertised_address(self):
         with self.compose_up() as project:
