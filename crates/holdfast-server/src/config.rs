@@ -7,6 +7,7 @@ mod issuers;
 mod options;
 mod otel;
 mod redis;
+mod resolve;
 mod tls;
 mod traces;
 mod upstream;
@@ -149,6 +150,10 @@ pub fn first_members(node_id: u64, list: Option<&str>) -> Result<BTreeMap<u64, S
 /// Treats an empty string as an absent option.
 fn given(text: Option<String>) -> Option<String> {
     text.filter(|text| !text.is_empty())
+}
+
+fn given_path(path: Option<PathBuf>) -> Option<PathBuf> {
+    path.filter(|path| !path.as_os_str().is_empty())
 }
 
 impl ServeConfig {
