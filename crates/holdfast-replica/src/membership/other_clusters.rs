@@ -213,16 +213,25 @@ impl<R: Runtime> OtherClusters<R> {
             return Vec::new(); // The bootstrap covers this case.
         }
         let membership = self.consensus.membership();
+        let members: Vec<_> = membership.peers().collect();
+        let voters = membership.voters().len();
         let former = self.storage.lineage.get().former_members;
         let listed = former.iter().chain(&self.bootstrap.first_members);
-        // A replacement node at the same address would reject and log every probe. A cluster of one still probes all
-        // addresses, because the responses decide whether it may grant locks.
-        let is_reused = |addr: &str| !self.is_alone() && membership.peers().any(|member| member.addr == addr);
-        let outside = listed.filter(|(node, addr)| {
-            **node != self.consensus.id && membership.addr(**node).is_none() && !is_reused(addr)
-        });
-        outside.map(|(node, addr)| PeerAddress { node: *node, addr: addr.clone() }).collect()
+        listed
+            .map(|(node, addr)| PeerAddress { node: *node, addr: addr.clone() })
+            .filter(|peer| peer.node != self.consensus.id && needs_probe(peer, &members, voters))
+            .collect()
     }
+}
+
+/// Whether to ask a former member or a listed node which cluster it belongs to.
+///
+/// A replacement node at the same address would reject and log every probe. A cluster with one voter still probes all
+/// addresses, because the responses decide whether it may grant locks.
+fn needs_probe(peer: &PeerAddress, members: &[PeerAddress], voters: usize) -> bool {
+    let is_member = members.iter().any(|member| member.node == peer.node);
+    let is_replaced = members.iter().any(|member| member.addr == peer.addr);
+    !is_member && (voters == 1 || !is_replaced)
 }
 
 fn describe_copy(node: NodeId, place: &str) -> String {
@@ -239,6 +248,18 @@ mod tests {
 
     fn ancestry(cluster: u128, ancestors: &[u128]) -> ClusterAncestry {
         ClusterAncestry { cluster, ancestors: ancestors.to_vec() }
+    }
+
+    #[test]
+    fn only_a_single_voter_probes_an_address_that_a_member_now_uses() {
+        let peer = |node, addr: &str| PeerAddress { node, addr: addr.into() };
+        let members = [peer(1, "a:1"), peer(2, "b:1")];
+        assert!(!needs_probe(&peer(3, "b:1"), &members, 2));
+        assert!(needs_probe(&peer(3, "b:1"), &members, 1));
+        for voters in [1, 2] {
+            assert!(needs_probe(&peer(3, "c:1"), &members, voters));
+            assert!(!needs_probe(&peer(2, "c:1"), &members, voters), "a member has moved");
+        }
     }
 
     #[test]

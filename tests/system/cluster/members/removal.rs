@@ -41,22 +41,6 @@ async fn a_dead_member_is_removed_within_five_seconds_and_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_listed_node_is_not_probed_at_an_address_that_a_member_now_uses() {
-    const LONGER_THAN_PROBE_INTERVAL: Duration = Duration::from_secs(6);
-    let cluster = Cluster::start(2).await;
-    let node = cluster.node(1);
-    node.kill();
-    let list =
-        format!("--initial-cluster=1={},3={}", node.addresses().peer, cluster.node(2).addresses().peer);
-    let restarted = node.again(node.data_dir().to_owned(), vec![list]);
-    restarted.start();
-    restarted.ready(PATIENCE).await;
-    let_pass(LONGER_THAN_PROBE_INTERVAL).await;
-    let log = cluster.node(2).log();
-    assert!(!log.contains("looks for node 3"), "{log}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_listed_node_that_was_never_a_member_causes_a_hint() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(1);
