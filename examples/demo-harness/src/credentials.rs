@@ -11,7 +11,7 @@ use crate::error::DemoError;
 /// The same options as the `holdfast` program has.
 #[derive(Clone, Debug, Default, Args)]
 pub struct CredentialArgs {
-    /// Folder with ca.crt and, for a client certificate, tls.crt and tls.key
+    /// Directory with ca.crt and, for a client certificate, tls.crt and tls.key
     #[arg(long, env = "HOLDFAST_CERTS", value_name = "DIR")]
     certs: Option<PathBuf>,
     /// File with an API key; without it, the key in HOLDFAST_API_KEY is used

@@ -22,8 +22,13 @@ pub struct Cli {
 pub enum Command {
     /// Run the job, or skip it if another instance holds the lock (both exit with 0)
     #[command(after_help = "\
-Exit status: 0 the job ran or was skipped, 1 other failure, 64 invalid arguments,
-69 the cluster cannot be reached, 76 the lock was lost or its fence was rejected")]
+Exit status:
+  0   the job ran or was skipped
+  1   any other error
+  2   the command line cannot be parsed
+  64  the endpoints or credentials cannot be used, or the cluster rejected the request
+  69  the cluster cannot be reached
+  76  the lock was lost or its fence was rejected")]
     RunOnce(RunArgs),
     /// Start two competing instances, then pause a lock holder until its lease expires
     Demo(DemoArgs),

@@ -11,7 +11,7 @@ use crate::store::{self, Customer, FenceRef, Invoice, InvoiceStore, StaleFence, 
 
 /// Any failure without a more specific status.
 const EXIT_FAILED: u8 = 1;
-/// The arguments are invalid.
+/// The endpoints or credentials cannot be used, or the cluster rejected the request.
 pub const EXIT_USAGE: u8 = 64;
 /// The cluster cannot be reached or has no leader.
 const EXIT_UNREACHABLE: u8 = 69;

@@ -13,10 +13,13 @@ use crate::output::print;
 pub(crate) enum ElectionCommand {
     /// Show the leader, its value and the candidates
     #[command(mut_arg("wait", |wait| wait.help("Wait up to this long for a change. HOLDFAST_WAIT only applies with --since. Cannot be used with --stale")))]
+    #[command(mut_arg("name", |name| name.help("The election's name")))]
     Get(GetArgs),
     /// Change the leader's value
     Proclaim(ProclaimArgs),
     /// Give up leadership, or stop campaigning
+    #[command(mut_arg("name", |name| name.help("The election's name")))]
+    #[command(mut_arg("done", |done| done.help("Has no effect; accepted for compatibility")))]
     Resign(ReleaseArgs),
     /// Pass leadership directly to a waiting candidate
     HandOver(HandOverArgs),
