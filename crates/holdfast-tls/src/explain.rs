@@ -13,7 +13,7 @@ const RENEW: &str = "Renew it with `holdfast certs renew`, and copy the director
 const CHECK_CLOCKS: &str = "Check the clocks of the machines";
 pub(crate) const MAKE_NODE: &str =
     "Use a directory from `holdfast certs node`, or list the name from your own CA in `peer_names`";
-pub(crate) const REFUSED_OURS: &str = "the other side rejected this side's certificate";
+pub(crate) const REFUSED_OURS: &str = "the other side rejected our certificate";
 const REPLACE_CA: &str = "Replace that CA, and the certificates that it has issued";
 const SAME_CA: &str =
     "Use directories (--certs) that were created with the same CA, or add the other CA to ca.crt";

@@ -15,7 +15,7 @@ use crate::model::error::CallError;
 ///
 /// End it with [`Leadership::resign`] or [`Leadership::hand_over`]. If it is dropped, no new leader is elected until the lease expires.
 #[derive(Debug)]
-#[must_use = "dropping it leaves the election without a leader until the lease expires; resign"]
+#[must_use = "dropping it leaves the election without a leader until the lease expires; call `resign` instead"]
 pub struct Leadership {
     pub(super) guard: Guard,
 }

@@ -38,7 +38,7 @@ async fn a_refused_tls_handshake_ends_any_call_and_names_the_certificate() {
     std::fs::write(trusting.client_folder().join("ca.crt"), ca(&trusting) + &ca(&ours)).unwrap();
     let node = Fake::start_tls(&ours, |_| Reply::Hang).await;
     let gone = Fake::start_tls(&ours, |_| Reply::Hang).await.url();
-    for (pki, whose) in [(&theirs, "other side's certificate"), (&trusting, "this side's certificate")] {
+    for (pki, whose) in [(&theirs, "other side's certificate"), (&trusting, "rejected our certificate")] {
         let client = secured(&[node.url(), gone.clone()], pki);
         let Err(AcquireError::Refused(refusal)) = client.lock("db").wait_forever().acquire().await else {
             panic!("{whose}")

@@ -101,10 +101,10 @@ fn seen_too_many(lock: &Lock<'_>, read: &Read<'_>) -> Option<Violation> {
     let apart = |at: usize| shares[at + 1..].iter().any(|other| !shares[at].is_compatible(*other));
     let node = &read.by.node;
     let what = if (0..shares.len()).any(apart) {
-        format!("a read of {node} saw conflicting holders")
+        format!("a read from {node} saw conflicting holders")
     } else {
         let (out, limit) = permits_beyond_limit(lock, &holds)?;
-        format!("a read of {node} saw {out} permits of {limit} held")
+        format!("a read from {node} saw {out} permits of {limit} held")
     };
     Some(Violation::new(Check::OneHolder, what, &[read.by]))
 }

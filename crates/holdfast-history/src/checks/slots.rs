@@ -68,7 +68,7 @@ fn shared_in_one_answer(seen: &[(u64, &[u32])], by: &Operation) -> Option<Violat
     let mut all = seen.iter().flat_map(|(fence, slots)| slots.iter().map(move |slot| (*fence, *slot)));
     let what = all.find_map(|(fence, slot)| {
         let other = users.insert(slot, fence).filter(|other| *other != fence)?;
-        Some(format!("a read of {} saw fences {other} and {fence} in slot {slot}", by.node))
+        Some(format!("a read from {} saw fences {other} and {fence} in slot {slot}", by.node))
     })?;
     Some(Violation::new(Check::Slots, what, &[by]))
 }

@@ -57,7 +57,7 @@ async fn a_certificate_that_either_side_refuses_causes_no_fallback_to_plain() {
     assert!(error().await.contains("not issued by a trusted CA"));
     let both = [&ours, &theirs].map(|folder| std::fs::read(folder.path().join("ca.crt")).unwrap());
     std::fs::write(ours.path().join("ca.crt"), both.concat()).unwrap();
-    assert!(error().await.contains("rejected this side's certificate"));
+    assert!(error().await.contains("rejected our certificate"));
 }
 
 #[tokio::test]

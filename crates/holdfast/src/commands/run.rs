@@ -102,7 +102,7 @@ impl Target {
 
 fn already_done(name: &str, done: &AlreadyDone) -> String {
     let next_in = duration::text_of(done.next_in);
-    format!("{}. The command was not run; next in {next_in}", exit::already_done(name, done))
+    format!("{}. The command was not run; the next run is due in {next_in}", exit::already_done(name, done))
 }
 
 /// Runs the command and returns its exit status, or one of our own: never 1, which would look like the command's.
@@ -237,9 +237,11 @@ fn not_acquired(
             busy(format!("{name:?}: {error}. The command was not run; leave out --no-wait to wait for it"))
         }
         AcquireError::WaitTimeout => {
-            let holder =
-                reporter.holder().map(|(lock, held)| format!(": {lock:?} is {held}")).unwrap_or_default();
-            busy(format!("{name:?}: {error}{holder}. The command was not run; try a longer --wait"))
+            let what = match reporter.holder() {
+                Some((lock, held)) => format!("{error}: {lock:?} is {held}"),
+                None => format!("{error} {name:?}"),
+            };
+            busy(format!("{what}. The command was not run; try a longer --wait"))
         }
         AcquireError::Deadlock { cycle } => {
             Failure::new(BUSY, format!("{name:?}: {}. The command was not run", deadlock(&cycle)))

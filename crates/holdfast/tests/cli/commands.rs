@@ -45,8 +45,7 @@ async fn a_busy_acquire_names_the_holder_and_its_remaining_lease() {
     let held = r#"{"code":"held","detail":"The lock is held.","holder":{"owner":"nightly","fence":4,"expires_in_ms":10000}}"#;
     let fake = Fake::start(move |_| Reply::Body(409, held.into())).await;
     let (exit, _, stderr) = ran(&fake, &["acquire", "db"]).await;
-    let told =
-        r#""db" is held by "nightly" (fence 4), for 10s at most unless renewed. Wait for it with --wait 30s"#;
+    let told = r#""db" is held by "nightly" (fence 4), whose lease expires in 10s unless it is renewed. Use --wait to wait for the lock"#;
     assert_eq!((exit, stderr), (75, format!("holdfast: {told}\n")));
 }
 

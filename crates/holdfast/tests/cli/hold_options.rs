@@ -19,7 +19,7 @@ async fn done_already() -> Fake {
 
 #[tokio::test]
 async fn once_reports_a_completed_run_and_does_not_repeat_it() {
-    let told = "\"db\" was already completed by \"host-2:17\" (fence 12), 5m3s ago. The command was not run; next in 54m57s";
+    let told = "\"db\" was already completed by \"host-2:17\" (fence 12), 5m3s ago. The command was not run; the next run is due in 54m57s";
     for (flags, status) in [(&["--once", "1h"][..], 0), (&["--once", "1h", "--once-exit", "9"], 9)] {
         let (fake, notes) = (done_already().await, Notes::new());
         let output = run(lock(&fake, flags, &notes.script("touch @ran"))).await;
@@ -36,7 +36,8 @@ async fn once_reports_a_completed_run_and_does_not_repeat_it() {
     })
     .await;
     assert_eq!(output.status.code(), Some(75));
-    let told = "\"db\" was already completed by \"host-2:17\" (fence 12), 5m3s ago; next in 54m57s";
+    let told =
+        "\"db\" was already completed by \"host-2:17\" (fence 12), 5m3s ago; the next run is due in 54m57s";
     assert_eq!(stderr(&output), format!("holdfast: {told}\n"));
 }
 

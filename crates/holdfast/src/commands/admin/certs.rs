@@ -145,7 +145,7 @@ fn issue(ca: &Authority, subject: &Subject, folder: &Path, lifetime: Duration) -
     ca.issue(subject, validity, folder).map_err(failed)?;
     if ca.expires() < validity.until {
         note(&format!(
-            "the CA expires first, at {}: replace it before then",
+            "the CA expires at {}, earlier than this certificate. Replace the CA before then",
             format_rfc3339_seconds(ca.expires())
         ));
     }
@@ -211,7 +211,7 @@ fn revoke(folder: &Path, ca_folder: &Path) -> Result<(), Failure> {
     let ca = Authority::open(ca_folder).map_err(failed)?;
     let subject = ca.revoke(folder).map_err(failed)?;
     output::line(&format!(
-        "{}: revokes the {} {}. Copy it into the certificate directory of each node. Revoked certificates: {}",
+        "{}: revokes the {} {}. Copy this file into the certificate directory of each node. Revoked certificates: {}",
         ca_folder.join(REVOKED_CRL).display(),
         subject.role(),
         subject.name(),

@@ -142,13 +142,16 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
                 format!("timed out waiting for {name:?}: it is {held_by}. Try again, or set a longer --wait")
             }
             _ => format!(
-                "{name:?} is {held_by}, for {left} at most unless renewed. Wait for it with --wait 30s"
+                "{name:?} is {held_by}, whose lease expires in {left} unless it is renewed. Use --wait to wait for the lock"
             ),
         };
     }
     if let Refusal { already_done: Some(done), .. } = &**refusal {
-        failure.message =
-            format!("{}; next in {}", already_done(name, done), duration::text_of(done.next_in));
+        failure.message = format!(
+            "{}; the next run is due in {}",
+            already_done(name, done),
+            duration::text_of(done.next_in)
+        );
     }
     if let Refusal { delay: Some(delay), .. } = &**refusal {
         let (delay, advice) = (duration::text_of(*delay), wait_advice(*delay));

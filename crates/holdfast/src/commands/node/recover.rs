@@ -145,10 +145,10 @@ fn what_is_missing(findings: &Findings) -> String {
             .into();
     }
     let mut sentences = Vec::new();
-    let missing = "grants, renewals, releases, places in queues. The holders of those locks get not_holder.";
+    let missing = "grants, renewals, releases and queue positions. Clients whose grant was lost get a not_holder error.";
     if let Some(loss) = &findings.loss {
         sentences.push(format!(
-            "This data directory is incomplete: {}. Its lost entries are missing: {missing}",
+            "This data directory is incomplete: {}. Anything in the lost entries is missing: {missing}",
             loss.fact()
         ));
     }

@@ -135,10 +135,15 @@ fn push(text: &mut String, more: std::fmt::Arguments<'_>) {
 }
 
 fn counted(counts: &Counts) -> String {
-    let Counts { operations, unknown, refused, grants, takes, reads, locks, processes } = counts;
-    let takes = if *takes > 0 { format!(", {takes} takes") } else { String::new() };
+    let Counts { operations, unknown, refused, grants, takes, reads, locks, processes } = *counts;
+    let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
+    let redis_grants = if takes > 0 { format!(", {}", count(takes, "Redis grant")) } else { String::new() };
     format!(
-        "{operations} operations ({unknown} unknown, {refused} refused), {grants} grants{takes}, {reads} reads, {locks} locks, \
-         {processes} clients"
+        "{} ({unknown} unknown, {refused} refused), {}{redis_grants}, {}, {}, {}",
+        count(operations, "operation"),
+        count(grants, "grant"),
+        count(reads, "read"),
+        count(locks, "lock"),
+        count(processes, "client"),
     )
 }
