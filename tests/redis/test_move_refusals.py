@@ -19,7 +19,7 @@ def test_what_has_passed_through_stops_the_take_over_until_it_is_forgotten(move)
         (("EVAL", IN_A_BRANCH, 1, "lock:a"), "SETBIT in a script"),
         (("EVAL", "local name = 'bitcount' redis.call(name, KEYS[1])", 1, "lock:a"), "BITCOUNT in a script"),
         (("EVAL", f"return #'{'x' * 20_000}'", 0), "the limit is 16384"),
-        (("EVAL", "local b = bit return b.band(1, 1)", 0), "fails at the port"),
+        (("EVAL", "local b = bit return b.band(1, 1)", 0), "fails at the Redis port"),
         (("DEL", "lock:" + "x" * 600), "512 bytes"),
     ]:
         move.ports[2].ask(*command)

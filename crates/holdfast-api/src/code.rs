@@ -55,35 +55,35 @@ pub enum ErrorCode {
     SessionFull,
     /// The run was completed in this period.
     AlreadyDone,
-    /// No leader with a quorum is known; nothing was done.
+    /// No leader with a quorum is known; nothing was changed.
     NoLeader,
-    /// The cluster is short of disk space; nothing was done.
+    /// The cluster is short of disk space; nothing was changed.
     NoSpace,
     /// The request may have been applied.
     UnknownOutcome,
     /// An internal error. The request may have been applied.
     Internal,
-    /// The change of members or leader would harm the cluster; nothing was done.
+    /// The change of members or leader would harm the cluster; nothing was changed.
     Unsafe,
-    /// Another change of members is under way; nothing was done.
+    /// Another change of members is under way; nothing was changed.
     ChangeInProgress,
-    /// The node has reached its limit of concurrent backups; nothing was done.
+    /// The node has reached its limit of concurrent backups; nothing was changed.
     BackupInProgress,
-    /// The request needs a newer cluster version; nothing was done.
+    /// The request needs a newer cluster version; nothing was changed.
     UpgradePending,
-    /// The request has no certificate and no key, or an unknown key; nothing was done.
+    /// The request has no certificate and no key, or an unknown key; nothing was changed.
     Unauthenticated,
-    /// The caller does not have the required permission; nothing was done.
+    /// The caller does not have the required permission; nothing was changed.
     Forbidden,
-    /// The caller has as many holds, waits or sessions as its quota allows; nothing was done.
+    /// The caller has as many holds, waits or sessions as its quota allows; nothing was changed.
     QuotaFull,
-    /// The caller makes more requests per second than its quota allows; nothing was done.
+    /// The caller makes more requests per second than its quota allows; nothing was changed.
     RateLimited,
-    /// The access policy or the prefixes are not at the revision that the request replaces; nothing was done.
+    /// The access policy or the prefixes are not at the revision that the request replaces; nothing was changed.
     RevisionConflict,
-    /// A plain HTTP request reached a port that requires TLS; nothing was done.
+    /// A plain HTTP request reached a port that requires TLS; nothing was changed.
     TlsRequired,
-    /// The name is outside of the prefixes that this cluster owns; nothing was done.
+    /// The name is outside of the prefixes that this cluster owns; nothing was changed.
     WrongCluster,
 }
 
@@ -244,7 +244,7 @@ impl ErrorCode {
             Self::SessionNotYours => "The token does not match the session",
             Self::SessionFull => "The session is full",
             Self::AlreadyDone => "A run was already completed in this period",
-            Self::NoLeader => "No leader with a majority is known",
+            Self::NoLeader => "No leader is available",
             Self::NoSpace => "The cluster is low on disk space",
             Self::UnknownOutcome => "The request may have been applied",
             Self::Internal => "Internal server error",

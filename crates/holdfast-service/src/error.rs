@@ -134,7 +134,7 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::NoSuchCandidate => "The current leader remains in place.",
         ErrorCode::AlreadyDone => "There is nothing to do until then.",
         ErrorCode::Deadlock => {
-            "Nothing was done. Release any of these locks that you hold and acquire them again, in a single \
+            "Nothing was changed. Release any of these locks that you hold and acquire them again, in a single \
              request if possible."
         }
         ErrorCode::NoLimit => "The limit is set by the first acquire that specifies one.",
@@ -149,18 +149,20 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::QuotaFull => {
             "Release what you no longer need, or ask for a higher quota in the access policy."
         }
-        ErrorCode::RevisionConflict => "Nothing was done. Compare with the current revision and apply again.",
+        ErrorCode::RevisionConflict => {
+            "Nothing was changed. Compare with the current revision and apply again."
+        }
         ErrorCode::WrongCluster => {
             "Nothing was granted. Check the client's endpoints, and use the cluster that owns the name: \
              `holdfast prefixes show` lists a cluster's prefixes."
         }
-        ErrorCode::Unsafe => "Nothing was done.",
-        ErrorCode::ChangeInProgress => "Nothing was done; try again when that change has finished.",
-        ErrorCode::QueueFull | ErrorCode::NoSpace => "Nothing was done; try again later.",
+        ErrorCode::Unsafe => "Nothing was changed.",
+        ErrorCode::ChangeInProgress => "Nothing was changed; try again when that change has finished.",
+        ErrorCode::QueueFull | ErrorCode::NoSpace => "Nothing was changed; try again later.",
         ErrorCode::UpgradePending => {
-            "Nothing was done. A member still runs an older version: GET /v1/cluster shows which one."
+            "Nothing was changed. A member still runs an older version: GET /v1/cluster shows which one."
         }
-        ErrorCode::NoLeader => "Nothing was done; it is safe to retry.",
+        ErrorCode::NoLeader => "Nothing was changed; it is safe to retry.",
         ErrorCode::UnknownOutcome => "The request may have been applied. Retry it with the same token.",
         _ => "",
     }

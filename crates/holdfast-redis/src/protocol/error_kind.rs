@@ -18,7 +18,7 @@ pub enum ErrorKind {
     Generic,
     /// A transaction was discarded.
     ExecAbort,
-    /// Nothing was done, and clients try again.
+    /// Nothing was changed, and clients try again.
     Loading,
     /// The caller is unknown.
     NoAuth,

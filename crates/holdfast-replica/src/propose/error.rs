@@ -9,7 +9,7 @@ use crate::runtime::overload::Overload;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Unanswered {
     /// No leader is available. The request had no effect, and is safe to retry.
-    #[error("no leader with a majority is known: {0}")]
+    #[error("no leader is available: {0}")]
     NoLeader(String),
     /// The request may have been applied, or may be applied later.
     #[error("the outcome is unknown: {0}")]

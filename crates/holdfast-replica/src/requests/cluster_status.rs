@@ -126,7 +126,7 @@ impl<R: Runtime> Replica<R> {
         let stalled = of_leader.iter().flat_map(|leader| &leader.stalled);
         let no_leader = || {
             let why = inner.node.removed.get().or_else(|| inner.missing_leader());
-            why.unwrap_or_else(|| "no leader with a majority is known".into())
+            why.unwrap_or_else(|| "no leader is available".into())
         };
         let health = ClusterHealth::of(&Observations {
             node_id: inner.node.id,

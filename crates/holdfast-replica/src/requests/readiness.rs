@@ -210,7 +210,7 @@ impl<R: Runtime> Components<R> {
             .collect();
         (!non_members.is_empty() && membership.addr(self.node.id).is_some()).then(|| {
             format!(
-                "--initial-cluster names node {}, not a member of this cluster. The list does not add nodes to an existing \
+                "--initial-cluster names node {}, which is not a member of this cluster. The list does not add nodes to an existing \
                  cluster. Start a new node with an empty data directory and --join, or correct the list and restart this node",
                 non_members.join(", node ")
             )

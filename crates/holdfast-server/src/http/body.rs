@@ -111,7 +111,7 @@ async fn collect(body: &mut Body, connection: &HttpConnection, len_max: usize) -
         if !buffer.push(&chunk) {
             let detail = format!(
                 "The incomplete request bodies of this connection exceed {BUFFERED_BODY_BYTES_MAX} bytes. Nothing was \
-                 done. Send fewer large requests at a time."
+                 changed. Send fewer large requests at a time."
             );
             return Err(ApiError::new(ErrorCode::NoLeader, detail));
         }

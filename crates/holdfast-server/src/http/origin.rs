@@ -163,7 +163,7 @@ fn is_address(host: &str) -> bool {
 fn foreign_page() -> ApiError {
     ApiError::new(
         ErrorCode::ForeignOrigin,
-        "A browser sent this request from an origin that is not allowed; nothing was done. If the page is yours, serve it \
+        "A browser sent this request from an origin that is not allowed; nothing was changed. If the page is yours, serve it \
          from the same origin as the API, and list that host in page_hosts.",
     )
 }
@@ -171,7 +171,7 @@ fn foreign_page() -> ApiError {
 fn unknown_host() -> ApiError {
     ApiError::new(
         ErrorCode::ForeignOrigin,
-        "This looks like a browser request over loopback for an unknown host name; nothing was done. Use localhost, or \
+        "This looks like a browser request over loopback for an unknown host name; nothing was changed. Use localhost, or \
          list the host in page_hosts.",
     )
 }

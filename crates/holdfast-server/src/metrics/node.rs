@@ -71,13 +71,13 @@ impl NodeMetrics {
         let leader = status.leader_id.unwrap_or(0);
         out.gauge("holdfast_leader_id", "Id of the leader known to this node; 0 if none.", leader)?;
         let silence = status.leader_silence.map(|silence| silence.as_secs_f64());
-        let help = "Time since this node last knew a leader with a quorum, itself included, in seconds.";
+        let help = "Time since this node last saw a leader with a quorum, itself included, in seconds.";
         out.gauge_if("holdfast_leader_last_contact_seconds", help, silence)?;
         out.gauge("holdfast_term", "The term of this node.", status.term)?;
         let help = "Leader changes that this node has seen since its start.";
         out.counter("holdfast_leader_changes", help, status.leader_changes)?;
-        out.gauge("holdfast_voters", "Members with a vote, as this node knows them.", status.voters)?;
-        out.gauge("holdfast_learners", "Members without a vote, as this node knows them.", status.learners)
+        out.gauge("holdfast_voters", "Voting members known to this node.", status.voters)?;
+        out.gauge("holdfast_learners", "Non-voting members known to this node.", status.learners)
     }
 
     fn encode_followers(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
@@ -160,7 +160,7 @@ impl NodeMetrics {
         out.gauge("holdfast_snapshot_index", help, status.snapshot_index)?;
         let help = "Size of the newest snapshot, in bytes.";
         out.gauge("holdfast_snapshot_bytes", help, status.snapshot_bytes)?;
-        let help = "How long ago the newest snapshot was made, by the cluster's time, in seconds.";
+        let help = "Age of the newest snapshot in cluster time, in seconds.";
         out.gauge_if(
             "holdfast_snapshot_age_seconds",
             help,
@@ -192,14 +192,14 @@ impl NodeMetrics {
     fn encode_locks(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
         let status = &self.status;
         out.gauge("holdfast_locks_held", "Locks that are held.", status.locks_held)?;
-        out.gauge("holdfast_waiters", "Attempts in the queues of the cluster.", status.waiters)?;
+        out.gauge("holdfast_waiters", "Waiters in all lock queues.", status.waiters)?;
         out.gauge("holdfast_sessions", "Open sessions.", status.sessions)?;
         let help = "Clients waiting on this node.";
         out.gauge("holdfast_local_waiters", help, status.local_waiters)?;
         out.gauge("holdfast_last_fence", "The last fencing token issued.", status.last_fence)?;
-        let help = "Grants of the cluster since the start of this node.";
+        let help = "Locks granted cluster-wide since this node started.";
         out.counter("holdfast_grants", help, status.grants)?;
-        let help = "Holds of the cluster that have ended since the start of this node, by cause.";
+        let help = "Holds that have ended cluster-wide since this node started, by cause.";
         let endings = status.endings.iter().map(|(cause, count)| ([("cause", *cause)], *count));
         out.counters("holdfast_endings", help, endings)
     }
@@ -223,7 +223,7 @@ impl NodeMetrics {
         out.counter("holdfast_groups_proposed", help, status.batches_proposed)?;
         let help = "Commands per batch that this node has proposed as leader, without empty batches.";
         out.histogram("holdfast_group_commands", help, &measured.batch_len)?;
-        let help = "Commands that wait to be proposed at this node.";
+        let help = "Commands waiting to be proposed on this node.";
         out.gauge("holdfast_proposal_queue", help, status.proposal_queue)?;
         let help = "Time that a read waits for its read index, in seconds.";
         out.histogram("holdfast_read_index_duration_seconds", help, &measured.read_index)

@@ -156,7 +156,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             self.close_with(&error.reply());
         } else {
             if self.state.redis.is_known(&self.state.caller) {
-                self.state.port.upstream.note_unsupported(&format!("a size beyond a limit ({error})"));
+                self.state.port.upstream.note_unsupported(&format!("an oversized command ({error})"));
             }
             self.refuse(&error.reply());
         }

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use crate::listener::{ClientStream, Connection, Ended, Protocol};
 
-const DETAIL: &str = "This node is still opening its data directory. Nothing was done. Try another node.";
+const DETAIL: &str = "This node is still opening its data directory. Nothing was changed. Try another node.";
 const READ_BYTES: usize = 16 << 10;
 /// How long to keep discarding a rejected client's input before closing the socket.
 const LINGER: Duration = Duration::from_millis(100);

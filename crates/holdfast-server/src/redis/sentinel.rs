@@ -6,7 +6,7 @@ use holdfast_service::redis::{MASTER_NAMES, MemberPort, host_and_port};
 
 use super::state::{ConnectionState, text, word};
 
-const NO_LEADER: &str = "this node knows of no leader with a majority. Ask another Sentinel";
+const NO_LEADER: &str = "this node has no working leader. Ask another Sentinel";
 
 /// Whether the Sentinel port has this command.
 pub(super) fn has_command(name: &str) -> bool {

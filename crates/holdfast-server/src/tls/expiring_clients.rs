@@ -71,7 +71,7 @@ impl ExpiringClients {
         }
         (!named.is_empty()).then(|| {
             format!(
-                "client certificates expire: {}. Renew them, or these clients will lose their locks",
+                "client certificates are expiring: {}. Renew them, or these clients will lose their locks",
                 named.join(", ")
             )
         })
@@ -95,7 +95,10 @@ mod tests {
             clients.note(&format!("job-{number}"), Sighting { expires, forgotten_at: now + REMEMBERED_FOR });
         }
         let warning = clients.warning(now).unwrap();
-        assert!(warning.contains("expire: \"job-999\" at") && warning.contains("and 995 more"), "{warning}");
+        assert!(
+            warning.contains("expiring: \"job-999\" at") && warning.contains("and 995 more"),
+            "{warning}"
+        );
         assert_eq!(clients.warning(now + REMEMBERED_FOR), None);
     }
 }

@@ -63,7 +63,7 @@ impl Service {
         if self.replica.cluster_at_start().is_none() {
             return Ok(caught_up.await?);
         }
-        let detail = "This node has restarted, and has not caught up with a leader yet. Nothing was done. Try another node.";
+        let detail = "This node has restarted, and has not caught up with a leader yet. Nothing was changed. Try another node.";
         let in_time = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
         Ok(in_time.map_err(|_| ServiceError::new(ErrorCode::NoLeader, detail))??)
     }

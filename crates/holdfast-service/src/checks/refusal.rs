@@ -86,7 +86,7 @@ fn forbidden(caller: &str, need: Need<'_>) -> ServiceError {
 pub(super) fn rate_limited(section: &Section, wait: Duration) -> ServiceError {
     let (caller, limit) = (&section.name, section.quotas.calls_per_s.map_or(0, u32::from));
     let detail = format!(
-        "The caller {caller:?} has exceeded its rate limit of {limit} per second on this node (calls_per_s). Nothing was done; try again \
+        "The caller {caller:?} has exceeded its rate limit of {limit} per second on this node (calls_per_s). Nothing was changed; try again \
          later. Renewals and releases are not limited."
     );
     let mut error = ServiceError::new(ErrorCode::RateLimited, detail);

@@ -16,7 +16,7 @@ use crate::operation::Operation;
 const WAIT_GRACE: Duration = Duration::from_secs(30);
 
 const UNDECIDED: &str = "This node does not know the key of this identity token, and cannot fetch the issuer's keys right now. \
- Nothing was done. Retry, or use another node. If the error persists, check the node's log.";
+ Nothing was changed. Retry, or use another node. If the error persists, check the node's log.";
 
 /// Verifies the request's identity token unless it has been verified already. May wait for the issuer's keys.
 pub(super) async fn authenticate(context: &RequestContext, revision: &Revision) -> ServiceResult<()> {

@@ -111,7 +111,7 @@ impl LockScrape {
         let overdue = each().map(|(labels, group)| (labels, group.overdue));
         out.gauges("holdfast_lock_overdue_holds", "Holds whose renewal is overdue.", overdue)?;
         let waiters = each().map(|(labels, group)| (labels, group.redis_waiters));
-        out.gauges("holdfast_lock_redis_waiters", "Clients of all Redis ports that wait for a lock.", waiters)
+        out.gauges("holdfast_lock_redis_waiters", "Redis clients waiting for a lock, cluster-wide.", waiters)
     }
 }
 

@@ -94,6 +94,6 @@ fn refuse_lock_out(context: &RequestContext, policy: Policy) -> ServiceResult<()
         return Ok(());
     }
     let detail = "This policy would lock you out: the node has no certificates, so no operator could change it again. Nothing \
-                  was done. Apply it with a key whose section has `admin = true` in the new policy.";
+                  was changed. Apply it with a key whose section has `admin = true` in the new policy.";
     Err(ServiceError::new(ErrorCode::Unsafe, detail))
 }

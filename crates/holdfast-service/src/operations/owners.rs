@@ -187,7 +187,7 @@ impl Service {
                     return Ok(SessionEnded { id, ended: true, released });
                 }
             }
-            let detail = "The session keeps acquiring locks, so your permissions for them cannot be checked. Nothing was done. \
+            let detail = "The session keeps acquiring locks, so your permissions for them cannot be checked. Nothing was changed. \
                           Try again, or ask someone with the `operate` permission on all locks.";
             Err(ServiceError::new(ErrorCode::ChangeInProgress, detail))
         })

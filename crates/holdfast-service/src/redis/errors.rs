@@ -47,7 +47,7 @@ pub(super) fn within<T>(
 pub(super) fn too_late() -> Reply {
     Reply::failure(
         ErrorKind::Loading,
-        "The cluster could not run this command in time. Nothing was done; it is safe to retry.",
+        "The cluster could not run this command in time. Nothing was changed; it is safe to retry.",
     )
 }
 

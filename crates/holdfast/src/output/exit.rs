@@ -41,11 +41,11 @@ Exit status:
 /// The same for `holdfast cluster status`.
 pub(crate) const STATUS_STATUSES_HELP: &str = "\
 Exit status:
-  0   a leader with a majority is known; with --check, the cluster is also healthy
+  0   a leader is available; with --check, the cluster is also healthy
   1   with --check: the cluster is available but degraded, for example because a node is down;
       with --ready: a member is not ready
   64  the command line is not valid
-  69  no leader with a majority is known, or no node responds
+  69  no leader is available, or no node responds
   77  access is denied: check the certificate, API key and permissions";
 
 /// Replaces the node's advice, which is for people who write the request's path themselves.

@@ -299,7 +299,7 @@ impl Subscriber {
             && self.count_for_caller(0) + added > limit
         {
             format!(
-                "quota_full: This caller has reached its subscription limit ({limit}) on this node. Nothing was done."
+                "quota_full: This caller has reached its subscription limit ({limit}) on this node. Nothing was changed."
             )
         } else if self.count() + added > SUBSCRIPTIONS_MAX {
             format!("a connection can have at most {SUBSCRIPTIONS_MAX} subscriptions")

@@ -83,7 +83,7 @@ impl RedisService {
         keys.dedup();
         done.unasked = keys;
         done.refusal = Some(Reply::error(
-            "ERR Nothing was done: the command uses keys that were not taken over, and the old Redis could not be checked for \
+            "ERR Nothing was changed: the command uses keys that were not taken over, and the old Redis could not be checked for \
              all of them in time. Retry, or remove --redis-upstream if the migration is complete",
         ));
     }

@@ -106,7 +106,7 @@ impl RedisService {
             }
             ready((draft, replies))
         };
-        // The job has already committed, so the error must not claim that nothing was done.
+        // The job has already committed, so the error must not claim that nothing was changed.
         replica
             .transact(&job.call_now(), read)
             .await

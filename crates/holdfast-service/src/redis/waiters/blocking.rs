@@ -155,7 +155,7 @@ impl RedisService {
         let limited = call.caller.as_ref().and_then(|caller| Some((&caller.name, caller.quota.waits?)));
         self.metrics().block(limited).map_err(|limit| {
             Reply::error(format!(
-                "ERR quota_full: This caller has reached its limit on blocked clients ({limit}) on this node. Nothing was done."
+                "ERR quota_full: This caller has reached its limit on blocked clients ({limit}) on this node. Nothing was changed."
             ))
         })
     }
@@ -244,7 +244,7 @@ impl RedisService {
 }
 
 fn shutting_down() -> Reply {
-    Reply::failure(ErrorKind::Loading, "This node is shutting down. Nothing was done.")
+    Reply::failure(ErrorKind::Loading, "This node is shutting down. Nothing was changed.")
 }
 
 async fn until(at: Option<Instant>) {

@@ -127,7 +127,7 @@ fn readiness_result(cluster: &latest::Cluster) -> Result<(), Failure> {
 fn health_result(cluster: &Cluster, is_check: bool) -> Result<(), Failure> {
     let why = cluster.health.reasons.join("; ");
     if !has_leader(cluster) {
-        let message = format!("no leader with a majority is known to node {}: {why}", cluster.node_id);
+        let message = format!("node {} has no working leader: {why}", cluster.node_id);
         return Err(Failure::new(UNREACHABLE, message));
     }
     match is_check && cluster.health.status != OK {

@@ -74,7 +74,7 @@ impl Upstream {
 }
 
 pub(super) fn not_done(why: &str) -> Reply {
-    Reply::failure(ErrorKind::Loading, format_args!("Nothing was done: {why}"))
+    Reply::failure(ErrorKind::Loading, format_args!("Nothing was changed: {why}"))
 }
 
 pub(super) fn unknown_outcome(why: &str) -> Reply {

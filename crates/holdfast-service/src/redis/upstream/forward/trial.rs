@@ -137,7 +137,7 @@ impl Router<'_> {
             // It might block the upstream forever.
             Some(Shortfall::Limit) => {
                 self.upstream
-                    .note_unsupported(&format!("a script beyond a limit: {}", line_of(&outcome.reply)));
+                    .note_unsupported(&format!("a script that exceeds a limit: {}", line_of(&outcome.reply)));
                 return Err(outcome.reply);
             }
             Some(Shortfall::Busy) => return Err(outcome.reply),
@@ -145,7 +145,7 @@ impl Router<'_> {
             None if outcome.reply.is_error() && draft.is_blind() => {
                 tried
                     .unsupported
-                    .push(format!("the script {:.8}, which fails at the port", cached.script.sha()));
+                    .push(format!("the script {:.8}, which fails at the Redis port", cached.script.sha()));
             }
             None => {}
         }
@@ -250,7 +250,7 @@ impl<'a> Tried<'a> {
         self.written.sort_unstable();
         self.written.dedup();
         if self.written.iter().any(|name| name.len() > Key::LEN_MAX) {
-            self.unsupported = vec![format!("a key's name of more than {} bytes", Key::LEN_MAX)];
+            self.unsupported = vec![format!("a key name longer than {} bytes", Key::LEN_MAX)];
         }
     }
 

@@ -120,7 +120,8 @@ impl Upstream {
             let now = config.find_master(Some(master.clone())).await?;
             if now.address != master.address || !now.succeeds(&former) {
                 return Err(Fault::Unusable(
-                    "it has restarted, and most Sentinels have not confirmed it as their master yet".into(),
+                    "it has restarted, and is not yet confirmed as the master by a majority of the Sentinels"
+                        .into(),
                 ));
             }
         }

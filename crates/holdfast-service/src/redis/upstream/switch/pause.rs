@@ -168,7 +168,7 @@ pub(super) fn refusal(obstacles: impl IntoIterator<Item = String>) -> ServiceErr
 }
 
 pub(super) fn interrupted() -> ServiceError {
-    let detail = "The operation was interrupted by another command, an election, or a lock over HTTP. Run `holdfast \
+    let detail = "The operation was interrupted by another command, an election, or a lock request over HTTP. Run `holdfast \
      redis status` to see which store is active, then retry the command.";
     ServiceError::new(ErrorCode::ChangeInProgress, detail)
 }

@@ -57,7 +57,7 @@ impl Upstream {
                 reports.by_node.into_values().flat_map(|report| report.warnings),
             ))?;
             return Err(refusal([
-                "the cluster does not forward. Start its nodes with --redis-upstream first".into(),
+                "the cluster is not forwarding to Redis. Start its nodes with --redis-upstream first".into(),
             ]));
         }
         let has_record = self.replica().cluster_version() >= ClusterVersion::FIFTH;
