@@ -435,7 +435,7 @@ pub(crate) fn redis_store(store: RedisStore) -> &'static str {
     match store {
         RedisStore::Upstream => "forwarding to the old Redis",
         RedisStore::TakingOver => "paused for the take-over",
-        RedisStore::Cluster => "serving keys from the cluster",
+        RedisStore::Cluster => "answering by itself",
         RedisStore::Undecided => "waiting for the old Redis, and serving no keys",
         RedisStore::HandingBack => "paused for the hand-back",
     }
