@@ -24,7 +24,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - run: scripts/ci/in-debian env TIME_LIMIT=320m .ci/run --release --no-compose
+      - run: scripts/ci/in-debian .ci/run --release --no-compose
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
