@@ -1,5 +1,6 @@
 //! The Docker build context has the files that cargo needs, and leaves out those that users edit.
 
+use std::fs;
 use std::path::Path;
 use std::process::Command;
 
@@ -18,9 +19,17 @@ fn cargo_can_load_the_workspace_from_the_context() {
     let mut copy = Command::new("cp");
     copy.args(["--recursive", "--parents"]).args(included_paths()).arg(context.path());
     assert!(copy.current_dir(files::root()).status().unwrap().success());
+    for member in fs::read_dir(context.path().join("crates")).unwrap() {
+        let member = member.unwrap().path();
+        for excluded in ["examples", "tests"].map(|name| member.join(name)) {
+            if excluded.exists() {
+                fs::remove_dir_all(excluded).unwrap();
+            }
+        }
+    }
     let tree = Command::new(env!("CARGO")).args(["tree", "--frozen"]).current_dir(&context).output().unwrap();
     let error = String::from_utf8_lossy(&tree.stderr);
-    assert!(tree.status.success(), "add the new workspace member to .dockerignore: {error}");
+    assert!(tree.status.success(), "add the new workspace member or target to .dockerignore: {error}");
 }
 
 #[test]
