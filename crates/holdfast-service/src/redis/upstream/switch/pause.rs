@@ -164,7 +164,7 @@ pub(super) fn refuse_any(obstacles: impl IntoIterator<Item = String>) -> Service
 
 pub(super) fn refusal(obstacles: impl IntoIterator<Item = String>) -> ServiceError {
     let causes = Vec::from_iter(obstacles).join(". Also, ");
-    ServiceError::new(ErrorCode::Unsafe, format!("Nothing was changed, because {causes}."))
+    ServiceError::new(ErrorCode::Unsafe, format!("The active store was not changed, because {causes}."))
 }
 
 pub(super) fn interrupted() -> ServiceError {
