@@ -152,7 +152,7 @@ fn an_empty_cluster_says_that_nothing_is_held() {
 
 #[test]
 fn a_cluster_without_a_leader_says_so_and_why() {
-    let reasons = ["no leader with a majority is known", "node 3 does not answer, last heard of 12s ago"];
+    let reasons = ["no leader is available", "node 3 does not answer, last heard of 12s ago"];
     let model =
         model(&cluster(None, "down", &reasons), &["other"], &Overview { stale: true, ..overview(&[]) });
     assert_looks_like(&model, 80, 24, "leaderless");
