@@ -33,7 +33,7 @@ class Request:
     age_ms: float = 0
 
     def fields(self) -> Json:
-        """What patterns are matched against."""
+        """Returns the request as a JSON object, to match patterns against."""
         path, _, query = self.target.partition("?")
         try:
             body = json.loads(self.body or b"null")

@@ -90,7 +90,7 @@ class Driver:
         self._reader.start()
 
     def send(self, command: Json) -> None:
-        """Writes a command. `poll` reports a driver that has ended."""
+        """Sends a command to the driver. If the driver has exited, `poll` reports the failure."""
         assert self._process.stdin
         with suppress(BrokenPipeError):
             os.write(self._process.stdin.fileno(), json.dumps(command).encode() + b"\n")

@@ -41,7 +41,7 @@ def report(script: "subprocess.Popen[bytes]") -> None:
 
 
 def main(offset_fd: int) -> None:
-    """Runs the script with one change: its clock adds the sum that a file holds."""
+    """Runs lock.sh, patched to add the offsets in the file `offset_fd` to its clock."""
     source = Path(__file__).with_name("lock.sh").read_text()
     source = source.replace("* 10))", f"* 10 $(</proc/{os.getpid()}/fd/{offset_fd})))")
     for line in sys.stdin:

@@ -1,4 +1,4 @@
-"""The certificate directories that every client must accept or refuse alike."""
+"""Certificate directories, each of which all clients must either accept or reject."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Case:
 
     name: str
     files: dict[str, bytes]
-    # The chain that the node shows, with its own certificate first.
+    # The certificate chain that the node presents, leaf first.
     node: tuple[Certificate, ...]
     # The CAs and the revocation lists by which the node checks the client.
     node_trusts: bytes
@@ -56,7 +56,7 @@ class Cases:
         node_trusts: bytes = b"",
         **changed: bytes | None,
     ) -> Case:
-        """The plain case with some changes. `ca_crt=…` replaces ca.crt, and None leaves a file out."""
+        """Builds a variant of the default case. `ca_crt=…` replaces ca.crt, and None omits a file."""
         client = client or self.client
         files = {"ca_crt": self.ca.crt, "tls_crt": client.crt, "tls_key": client.key, **changed}
         present = {file.replace("_", "."): content for file, content in files.items() if content is not None}

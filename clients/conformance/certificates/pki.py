@@ -91,7 +91,7 @@ class Pki:
         return Certificate(self._ca("-notext", *options, *([] if issuer else ["-selfsign"])), key, serial)
 
     def revocation_list(self, issuer: Certificate, *revoked: Certificate, days: tuple[int, int] = VALID) -> bytes:
-        """Makes a list, as PEM. Its number rises with its length."""
+        """Creates a PEM revocation list. A list with more entries gets a higher CRL number."""
         index = "".join(f"R\t{_date(400)}\t{_date(-2)}\t{it.serial.upper()}\tunknown\t/CN=x\n" for it in revoked)
         self._write(index=index.encode(), number=f"{len(revoked) + 1:02x}".encode(), signer=issuer.key + issuer.crt)
         return self._ca("-gencrl", "-crl_lastupdate", _date(days[0]), "-crl_nextupdate", _date(days[1]))

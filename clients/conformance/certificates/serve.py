@@ -30,7 +30,7 @@ def main() -> None:
 
 
 def start(case: Case, directory: Path) -> dict[str, str | None]:
-    # The path has no word of the case's name, so that it cannot satisfy the pattern of a refusal.
+    # The path omits the case's name, which could otherwise match the expected error pattern.
     listener = socket.create_server(("127.0.0.1", 0))
     port = listener.getsockname()[1]
     folder = directory / str(port)

@@ -10,7 +10,7 @@ from functools import partial
 from itertools import cycle
 from urllib.parse import urlsplit
 
-# The file `hosts` gives this name one address at which nothing listens, and then these.
+# The `hosts` file resolves NAME to an address with no listener, followed by ADDRESSES.
 NAME = "nodes.holdfast.test"
 ADDRESSES = ("127.0.0.9", "127.0.0.10", "127.0.0.11")
 
@@ -22,7 +22,7 @@ class _Connection:
 
 
 class Balancer:
-    """Each of its addresses leads to one node."""
+    """A load balancer that forwards each of its addresses to one node."""
 
     def __init__(self) -> None:
         self.port = 0
@@ -41,11 +41,11 @@ class Balancer:
             self._servers.append(server)
 
     def forget(self) -> None:
-        """The existing connections stay open, and carry nothing any more. New ones work."""
+        """Silently drops all traffic on existing connections. New connections still work."""
         self._forgotten = self._accepted
 
     def freeze(self) -> None:
-        """The address that was used last still accepts connections, but carries nothing any more."""
+        """Drops all traffic at the most recently used address, which still accepts connections."""
         self._frozen_address = self._last_address
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""A driver process that takes locks at a real cluster, and the spans in which it says that it holds them."""
+"""Controls a driver process against a real cluster, and records when it reports holding a lock."""
 
 from __future__ import annotations
 
@@ -30,14 +30,14 @@ class Contender:
     def __init__(self, name: str, spans: list[Span]) -> None:
         self.name = name
         self.deadline = 0.0
-        """Until when the client will hold without another renewal, as it said at the last check."""
+        """The local deadline of the client's lease, as reported at the last check."""
         self.last_result: Json = {}
         self._spans = spans
         self._events: defaultdict[str, asyncio.Queue[Json]] = defaultdict(asyncio.Queue)
         self._checking = asyncio.Lock()
 
     async def start(self, command: str, endpoints: Sequence[str]) -> None:
-        """Runs a command line of the shell, in a process group of its own."""
+        """Runs a shell command in a new process group."""
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
         self._process = await asyncio.create_subprocess_shell(
             command,
@@ -65,7 +65,7 @@ class Contender:
         return span
 
     async def release(self) -> None:
-        """Any result is allowed: after a failure the lease expires."""
+        """Releases the lock and ignores the result, because the lease expires if the release fails."""
         self.send("release")
         await self.event("result")
 
@@ -78,7 +78,7 @@ class Contender:
 
     @asynccontextmanager
     async def paused(self, span: Span) -> AsyncIterator[None]:
-        """Stops the process. A check is waiting when it wakes up, so its timers get no head start."""
+        """Suspends the driver, and queues a check before resuming it, so that its timers get no head start."""
         async with self._checking:
             self._signal(signal.SIGSTOP)
             yield
@@ -88,7 +88,7 @@ class Contender:
             self._record(span, asked, await self.event("status"))
 
     def send(self, command: str, **fields: object) -> None:
-        """Writes a command. `event` reports a driver that has ended."""
+        """Sends a command to the driver. If the driver has exited, `event` reports the failure."""
         assert self._process.stdin
         self._process.stdin.write(json.dumps({"command": command, **fields}).encode() + b"\n")
 

@@ -132,7 +132,7 @@ class Judge:
                 raise Failure(f"there is no step {' '.join(words)!r}")
 
     async def _start_holders(self, route: str, nodes: Sequence[str]) -> None:
-        """In each round, a client's holder meets the next client's rival."""
+        """Starts a new holder for each client, and rotates the pairing of holders and rivals."""
         await self._stop_holders()
         self._round += 1
         for number, client in enumerate(it.client for it in self._rivals):
@@ -156,7 +156,7 @@ class Judge:
         pending = {asyncio.create_task(step, name=name) for name, step in steps.items()}
         try:
             while pending:
-                # A task in the background ends only with an error.
+                # Background tasks only finish if they fail.
                 tasks = [*pending, *self._background]
                 done, _ = await asyncio.wait(tasks, timeout=STEP_TIMEOUT_S, return_when=asyncio.FIRST_COMPLETED)
                 if not done:

@@ -1,4 +1,4 @@
-"""Each client plays two roles. Its holder keeps one lock through a fault, and its rival tries to take another's."""
+"""Each client's two roles: a holder that keeps a lock through a fault, and a rival that tries to take one."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ class Client:
 
 
 class Rival:
-    """In turns, it tries a holder's lock, and waits for the lock that all rivals want."""
+    """Alternates between trying a holder's lock and waiting for the lock that all rivals contend for."""
 
     def __init__(self, client: Client, spans: list[Span], contested: str) -> None:
         self.client = client
         self.driver = Contender(f"the rival of {client.name}", spans)
         self.target = ""
         self.tries = 0
-        """How often it has tried its target."""
+        """The number of attempts to acquire `target`."""
         self._contested = contested
         self._held_at: dict[str, float] = {}
 
@@ -48,7 +48,7 @@ class Rival:
                 self.tries += 1
 
     async def wins(self, lock: str) -> None:
-        """Waits until it has held this lock again."""
+        """Waits until the rival has newly acquired and released `lock`, without losing it in between."""
         since = time.monotonic()
         await until(lambda: self._held_at.get(lock, 0) > since)
 
@@ -86,7 +86,7 @@ class Holder:
         await self.driver.start(self._client.command, routes[route])
 
     async def stop(self) -> None:
-        """Ends the process, whatever it does."""
+        """Kills the driver and closes its load balancer."""
         if self._checks:
             self._checks.cancel()
         await self.driver.stop()
@@ -120,7 +120,7 @@ class Holder:
         await self.outlast()
 
     async def pause(self) -> None:
-        """Pauses the client until the rival has had its lock."""
+        """Suspends the holder until the rival has acquired and released the lock."""
         self._span.must_last = False
         async with self.driver.paused(self._span):
             await self._rival.wins(self._lock)
@@ -141,7 +141,7 @@ class Holder:
         await self._rival.wins(self._lock)
 
     async def release(self) -> None:
-        """Releases, and waits until the rival has had the lock."""
+        """Releases the lock, and waits until the rival has acquired and released it."""
         self._is_over = True
         if self._checks:
             await self._checks
@@ -162,6 +162,6 @@ class Holder:
 
 
 async def until(condition: Callable[[], bool]) -> None:
-    """The judge limits the time of each step."""
+    """Polls until `condition` is true. There is no timeout here, because the judge has one for each step."""
     while not condition():
         await asyncio.sleep(CHECK_EVERY_S)

@@ -1,4 +1,4 @@
-"""Checks the spans in which clients believed that they held. All times are seconds on the judge's clock."""
+"""Checks the intervals in which clients believed they held a lock. Times are seconds on the judge's clock."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ class Span:
     start: float
     """When the judge had read the grant."""
     end: float
-    """The reading before the last check that said "held". Until there is such a check, it equals the start."""
+    """The time just before the last check that returned "held", or `start` if there was none."""
     must_last: bool = False
-    """Whether only an outage of `nodes` excuses a loss."""
+    """Whether losing the lock is a violation, unless `nodes` had an outage."""
     nodes: Sequence[str] = ()
     """The nodes that the client's endpoints lead to."""
     lost_at: float | None = None

@@ -26,7 +26,7 @@ class Witness:
         await asyncio.gather(*map(self._watch, self._commits))
 
     def commits(self, nodes: Sequence[str]) -> list[float]:
-        """Its own start and the times of its grants at these nodes, in order."""
+        """Returns the witness's start time and the times of its grants at these nodes, sorted."""
         return sorted(at for node in nodes for at in self._commits[node])
 
     async def _watch(self, node: str) -> None:

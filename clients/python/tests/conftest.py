@@ -50,7 +50,7 @@ def locks(real_locks):
 
 @pytest.fixture(params=["cluster", "memory"])
 def contract_locks(request, clock):
-    """A module makes this its `locks`. `holdfast.testing` then has to pass its tests as a cluster does."""
+    """Runs a test against both a real cluster and `holdfast.testing`. Test modules use it as `locks`."""
     if request.param == "cluster":
         yield request.getfixturevalue("real_locks")
     else:
@@ -85,7 +85,7 @@ def start(endpoints, name, tmp_path):
 
 @pytest.fixture
 def python(start):
-    """Starts Python code that has `locks` and `name`."""
+    """Runs Python code in a subprocess, with `locks` and `name` predefined."""
     prelude = f"import os, sys, holdfast; locks = holdfast.Client(timeout={PATIENCE}); name = os.environ['LOCK']"
 
     def python(code, *, first="", under=(), **options):

@@ -101,7 +101,7 @@ class Driver:
         emit("burst")
 
     def start_deaf_work(self, lock):
-        """The async driver uses this too: the body of `async with` always gets the signal, as a cancellation."""
+        """Starts work that ignores the stop signal. Always uses a thread, since the signal cancels `async with`."""
 
         def work():
             with suppress(holdfast.LockLost), lock as held:

@@ -20,7 +20,7 @@ PROGRAMS = Path(__file__).with_name("programs")
 BINARY = os.environ.get("HOLDFAST_BINARY") or str(ROOT / "target/debug/holdfast")
 # Only a failing test waits this long.
 PATIENCE = 60
-# A lease that no test outlives: a lock that is free was released.
+# This TTL outlasts every test, so a free lock must have been released.
 HOUR = 3600
 # A lease that tests wait out in real time.
 SHORT = 4
@@ -49,19 +49,19 @@ def has_outlived_its_ttl(locks, name):
 
 
 def ending(locks, name):
-    """How the lock's last hold has ended, once one has."""
+    """Waits until a hold of this lock has ended, and returns how the latest one ended."""
     return eventually(lambda: locks.history(name).endings)[0].ended
 
 
 def free_address():
-    """On a loopback address of its own, where no other test takes the port meanwhile."""
+    """Returns a free port on a random loopback address, so that other tests do not take it."""
     host = "127." + ".".join(str(random.SystemRandom().randint(1, 254)) for _ in range(3))
     with socket.create_server((host, 0)) as probe:
         return f"{host}:{probe.getsockname()[1]}"
 
 
 class Clock:
-    """The real clock, with jumps as after a suspension."""
+    """The real clock plus an offset, to simulate a suspended machine."""
 
     def __init__(self):
         self.offset = 0
@@ -74,7 +74,7 @@ class Clock:
 
 
 class Process(subprocess.Popen):
-    """A process group that ends with its `with`."""
+    """A process group that is killed when its `with` block exits."""
 
     def __init__(self, *command, **options):
         pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}

@@ -1,4 +1,4 @@
-"""`LeaderScheduler` around Celery's own scheduler, when the lead ends in the middle of a tick."""
+"""`LeaderScheduler` around Celery's own scheduler, when leadership is lost in the middle of a tick."""
 
 from datetime import timedelta
 

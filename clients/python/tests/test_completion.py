@@ -21,7 +21,7 @@ def is_repeated(locks, name):
 
 
 def close(client, held):
-    """Returns when the hold has signalled, without asking its guard."""
+    """Closes the client and waits for the stop signal. Bypasses the guard, which would mark the signal as seen."""
     client.close(timeout=HOUR)
     eventually(lambda: not held._claim.is_held)
 

@@ -1,4 +1,4 @@
-"""The conformance kit against the core, both shells, and the client for the shell."""
+"""Runs the conformance kit against the core, the sync and async clients, and the shell client."""
 
 import signal
 import subprocess

@@ -21,7 +21,7 @@ def get(start):
                 yield response
 
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        # Without automatic collections, as in an idle process.
+        # Disable automatic garbage collection, which an idle process would not trigger either.
         uvicorn = [sys.executable, "-c", "import gc, uvicorn; gc.disable(); uvicorn.main()"]
         start(*uvicorn, "fastapi_app:app", f"--fd={listener.fileno()}", "--no-access-log", pass_fds=[listener.fileno()])
         yield get

@@ -1,4 +1,4 @@
-"""Certificates, API keys and rights, against a secured node."""
+"""Certificates, API keys and permissions, against a secured node."""
 
 import re
 import shutil

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { AlreadyDoneError, WaitTimeoutError } from "holdfast-client";
 import { connect, HOUR, startCluster, startScript, unique } from "./support.js";
 
-/** What the compiler makes of `await using`. */
+/** Emulates the code that the compiler generates for `await using`. */
 async function inBlock(taking, work) {
   const held = await taking;
   const dispose = held[Symbol.asyncDispose];

@@ -21,7 +21,7 @@ describe("a failing node", { concurrency: true }, () => {
       const { leader, followers } = await roles();
       const victim = role === "leader" ? leader : followers[0];
       const others = endpoints.filter((it) => it !== victim.url);
-      // Each has its own client, so that each has to find the way out by itself.
+      // Each role has its own client, so that each has to fail over independently.
       const [holder, member, waiter, watcher] = [0, 1, 2, 3].map(() =>
         connect(t, { endpoints: [victim.url, ...others] }),
       );

@@ -17,7 +17,7 @@ import { Client } from "holdfast-client";
 export const PACKAGE = fileURLToPath(new URL("..", import.meta.url));
 export const ROOT = join(PACKAGE, "../..");
 export const BINARY = process.env.HOLDFAST_BINARY ?? join(ROOT, "target/debug/holdfast");
-/** `check` packs it, and unpacks it among the dependencies of the projects. */
+/** The `check` script builds this tarball and unpacks it into the test projects' dependencies. */
 export const TARBALL = join(PACKAGE, "packed.tgz");
 export const PROJECTS = join(PACKAGE, "tests/projects");
 export const HOUR = 3_600_000;

@@ -119,7 +119,7 @@ impl<Raw, Valid: Parse<Raw>> Parse<Option<Raw>> for Option<Valid> {
 #[cfg_attr(not(feature = "openapi"), allow(dead_code, reason = "only a schema states the limits"))]
 pub(crate) struct Spec {
     pub(crate) kind: FieldKind,
-    /// The lengths that a text or a list may have.
+    /// The minimum and maximum length of a string or a list.
     len: Option<(usize, usize)>,
     pattern: Option<&'static str>,
     #[cfg(feature = "openapi")]

@@ -28,7 +28,7 @@ pub enum MeasureError {
     Connect {
         /// The system.
         target: String,
-        /// The client, from 0.
+        /// The client's zero-based index.
         number: usize,
         /// What went wrong.
         source: TargetError,
@@ -43,7 +43,7 @@ pub enum MeasureError {
         /// What went wrong first.
         first_failure: String,
     },
-    /// A process of the system cannot be read.
+    /// The CPU time of a process could not be read.
     #[error(transparent)]
     Process(#[from] ProcessError),
 }
@@ -51,7 +51,7 @@ pub enum MeasureError {
 /// The progress of a running measurement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Progress {
-    /// Since the clients began, warm-up included.
+    /// The time since the clients started, including the warm-up.
     pub elapsed: Duration,
     /// The measured operations so far.
     pub operations: u64,

@@ -58,7 +58,7 @@ pub struct MemoryReport {
     pub locks: usize,
     /// How long it took to acquire them, in milliseconds.
     pub filled_in_ms: u64,
-    /// In the order of the plan.
+    /// The memory of each process, in the order of the plan's `pids`.
     pub processes: Vec<ProcessMemory>,
 }
 
@@ -76,7 +76,7 @@ pub enum MemoryError {
     /// The locks could not be acquired.
     #[error("{0}")]
     Target(#[from] TargetError),
-    /// A process cannot be read.
+    /// The memory usage of a process could not be read.
     #[error(transparent)]
     Process(#[from] ProcessError),
 }

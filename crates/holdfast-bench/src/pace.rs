@@ -28,7 +28,7 @@ impl Pace {
     pub(crate) fn new(plan: &Plan, number: usize, start: Instant) -> Self {
         let Some(rate) = plan.rate else { return Self::Closed };
         let clients = u32::try_from(plan.clients).expect("the client count fits in a u32");
-        let number = u32::try_from(number).expect("as above");
+        let number = u32::try_from(number).expect("the client number fits in a u32");
         let interval = Duration::from_secs(1) * clients / rate;
         let next = start + interval * number / clients;
         Self::Fixed { next, interval, end: start + plan.warm_up + plan.measured }
@@ -68,7 +68,7 @@ mod tests {
             while let Some(moment) = pace.turn().await {
                 moments.push((moment - start).as_millis());
             }
-            // The next client is asked from the beginning again.
+            // Keep only the operations scheduled in the first second.
             moments.retain(|&moment| moment < 1_000);
         }
         assert_eq!(moments.len(), 20);

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// Clock ticks a second in `/proc`: the same on every Linux.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// A process cannot be read.
+/// The statistics of a process could not be read from `/proc`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cannot read {what} of process {pid}: {why}")]
 pub struct ProcessError {

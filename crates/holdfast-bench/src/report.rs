@@ -52,7 +52,7 @@ impl Measurement {
     }
 
     fn to_json(&self) -> Value {
-        let mut json = serde_json::to_value(self).expect("it has string keys only");
+        let mut json = serde_json::to_value(self).expect("all JSON keys are strings");
         json["per_second"] = rounded(self.per_second()).into();
         json
     }
@@ -61,12 +61,12 @@ impl Measurement {
 /// All repetitions of one plan against one target.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
-    /// What was measured.
+    /// The name of the system under test.
     pub target: String,
-    /// What the clients did.
+    /// The plan that was run.
     #[serde(flatten)]
     pub plan: Plan,
-    /// At least one, in the order in which they were made.
+    /// The repetitions, in chronological order. Never empty.
     pub runs: Vec<Measurement>,
 }
 
@@ -121,7 +121,7 @@ impl Report {
 
     /// The full report as JSON, from which it can be deserialized.
     pub fn to_json(&self) -> Value {
-        let mut json = serde_json::to_value(self).expect("it has string keys only");
+        let mut json = serde_json::to_value(self).expect("all JSON keys are strings");
         json["unit"] = self.plan.workload.unit().into();
         json["median"] = json!({ "per_second": rounded(self.per_second()), "latency": self.latency() });
         json["runs"] = self.runs.iter().map(Measurement::to_json).collect();

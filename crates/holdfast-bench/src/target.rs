@@ -12,7 +12,7 @@ pub enum TargetError {
     Unreachable {
         /// The address of the node.
         address: String,
-        /// What the operating system or the protocol said.
+        /// The error message from the operating system or the protocol.
         why: String,
     },
     /// The connection failed before a complete response arrived.
@@ -56,7 +56,7 @@ pub enum Placement {
 }
 
 impl Placement {
-    /// All of them.
+    /// All placements.
     pub const ALL: [Self; 3] = [Self::All, Self::Leader, Self::Follower];
 
     /// The name on the command line and in reports.

@@ -14,7 +14,7 @@ use crate::target::{LockClient, Settings, Target, TargetError};
 const HOT_WAIT: Duration = Duration::from_secs(60);
 /// The delay before a retry, to avoid flooding a system that is down.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
-/// How often a lock of the mix is renewed and read.
+/// The number of times that the `Mix` workload renews and reads each lock.
 const MIX_ROUNDS: usize = 3;
 
 /// One client, its connection and its part of the measurement.
@@ -51,7 +51,7 @@ impl<T: Target> Worker<T> {
         }
     }
 
-    /// One operation after the other, until the measurement is over or one fails.
+    /// Runs operations until the measurement is over or an operation fails.
     async fn work(&mut self, workload: Workload, pace: &mut Pace) -> Result<(), TargetError> {
         let name = match workload {
             Workload::Hot => format!("{}.hot", self.prefix),

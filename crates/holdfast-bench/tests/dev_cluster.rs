@@ -40,7 +40,7 @@ async fn every_workload_runs_without_a_failure() {
                 let run = measure(&target, plan, &[], |_| {}).await.unwrap();
                 assert_eq!(run.failures, Failures::default(), "{workload} {placement:?}");
                 if run.operations > plan.clients as u64 {
-                    // Some client has done two, and so the request that counts in between.
+                    // Some client completed two operations, so its second one ran entirely in the measured phase.
                     assert!(run.latency.is_some(), "{workload} {placement:?}: no latencies");
                 }
                 operations = run.operations;

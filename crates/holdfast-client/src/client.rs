@@ -126,7 +126,7 @@ impl ClientBuilder {
         let Self { credentials, clock, timeout, long_poll, default_owner, .. } = self;
         let endpoints = Endpoints::new(self.endpoints?.into_urls(credentials.certificates.is_some()))?;
         let tls = match (&credentials.certificates, endpoints.first_https()) {
-            // Also without an https:// endpoint: members may advertise such URLs, which `member_metrics` reads.
+            // Enable TLS even without an https:// endpoint, because `member_metrics` may read advertised HTTPS URLs.
             (Some(certificates), _) => Tls::Folder(certificates.clone()),
             (None, Some(url)) => Tls::Fixed(Box::new(credentials.tls_config().map_err(|error| {
                 let why =
@@ -177,7 +177,7 @@ impl Client {
         &self.shared.outer_holds
     }
 
-    /// The owner that a single call sends.
+    /// Returns `owner` if it is set, or else the client's default owner for this token, if there is one.
     pub(crate) fn owner_or_default(&self, owner: Option<String>, token: Option<&Token>) -> Option<String> {
         owner.or_else(|| Some(self.shared.default_owner.as_ref()?.for_call(token)))
     }
@@ -242,7 +242,7 @@ impl Client {
         if request.is_read { result.map_err(CallError::without_effect) } else { result }
     }
 
-    /// A call that may take the node seconds, so that an early repeat would only add to its work.
+    /// Sends a request that may take seconds to process, where an early retry would only add load.
     pub(crate) async fn slow_call<T: DeserializeOwned>(
         &self,
         request: Request,

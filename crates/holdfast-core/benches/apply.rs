@@ -23,14 +23,14 @@ fn key(number: u64) -> AttemptKey {
 }
 
 fn name(number: u64) -> LockName {
-    LockName::new(&format!("warehouse/{:09}", number.wrapping_mul(7_919) % 1_000_003)).expect("it is short")
+    LockName::new(&format!("warehouse/{:09}", number.wrapping_mul(7_919) % 1_000_003)).expect("a valid name")
 }
 
 fn attempt(lock: LockName, number: u64, wait_ms: u64) -> Op {
     Op::Acquire(Acquire {
         lock,
         key: key(number),
-        owner: Owner::new("worker-17.rack-4.example").expect("it is short"),
+        owner: Owner::new("worker-17.rack-4.example").expect("a valid owner"),
         ttl: Ttl::default(),
         wait: Wait::from_ms(wait_ms).expect("in range"),
         metadata: Metadata::default(),
@@ -97,7 +97,7 @@ fn renewal(bencher: Bencher) {
 /// One lock that many wait for: its holder releases it, and queues again at the end. One item is one hand-over.
 #[divan::bench(args = [10, 1_000, 10_000])]
 fn hand_over(bencher: Bencher, waiters: u64) {
-    let hot = LockName::new("hot").expect("it is short");
+    let hot = LockName::new("hot").expect("a valid name");
     let mut table = full_table();
     for n in 0..=waiters {
         table.apply(&batch(0, vec![attempt(hot.clone(), LOCKS + n, 600_000)]));
@@ -116,7 +116,7 @@ fn hand_over(bencher: Bencher, waiters: u64) {
 /// One acquire that does not wait, on a lock that many wait for.
 #[divan::bench(args = [0, 1_000, 10_000])]
 fn busy_try(bencher: Bencher, waiters: u64) {
-    let hot = LockName::new("hot").expect("it is short");
+    let hot = LockName::new("hot").expect("a valid name");
     let mut table = LockTable::default();
     for n in 0..=waiters {
         table.apply(&batch(0, vec![attempt(hot.clone(), n, 600_000)]));
@@ -127,7 +127,7 @@ fn busy_try(bencher: Bencher, waiters: u64) {
 
 /// A table with one lock whose waiters are all at absent nodes.
 fn with_absent_waiters(waiters: u64) -> LockTable {
-    let hot = LockName::new("hot").expect("it is short");
+    let hot = LockName::new("hot").expect("a valid name");
     let mut table = LockTable::default();
     for n in 0..=waiters {
         table.apply(&batch(0, vec![attempt(hot.clone(), n, 60_000)]));
@@ -138,7 +138,7 @@ fn with_absent_waiters(waiters: u64) -> LockTable {
 /// A grant skips many absent waiters. One item is one hand-over.
 #[divan::bench(args = [1_000, 10_000])]
 fn hand_over_past_the_absent(bencher: Bencher, absent: u64) {
-    let hot = LockName::new("hot").expect("it is short");
+    let hot = LockName::new("hot").expect("a valid name");
     let mut table = with_absent_waiters(absent);
     table.apply(&batch(2_000, vec![release(hot.clone(), 0)]));
     let mut next = absent + 1;
@@ -153,7 +153,7 @@ fn hand_over_past_the_absent(bencher: Bencher, absent: u64) {
 /// Many absent waiters time out in one entry, while the lock is free.
 #[divan::bench(args = [1_000, 10_000, 100_000], sample_count = 5, sample_size = 1)]
 fn waits_over_at_once(bencher: Bencher, absent: u64) {
-    let hot = LockName::new("hot").expect("it is short");
+    let hot = LockName::new("hot").expect("a valid name");
     bencher
         .with_inputs(|| {
             let mut table = with_absent_waiters(absent);
@@ -195,9 +195,9 @@ fn snapshot_read(bencher: Bencher) {
     bencher.counter(ItemsCount::new(LOCKS)).bench_local(|| {
         let mut reader = SnapshotReader::default();
         for piece in &pieces {
-            reader.push(piece).expect("it was written a moment ago");
+            reader.push(piece).expect("the snapshot is valid");
         }
-        reader.finish().expect("it is complete")
+        reader.finish().expect("the snapshot is complete")
     });
 }
 

@@ -111,9 +111,9 @@ fn report(name_len: usize, owner_len: usize) {
 
 /// The resident set size, in bytes.
 fn resident() -> usize {
-    let status = std::fs::read_to_string("/proc/self/status").expect("Linux tells it");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("it is among the rest");
-    let kib: usize = line.trim().trim_end_matches(" kB").parse().expect("it is a number");
+    let status = std::fs::read_to_string("/proc/self/status").expect("procfs is mounted");
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("VmRSS is listed");
+    let kib: usize = line.trim().trim_end_matches(" kB").parse().expect("VmRSS is a number");
     kib * 1024
 }
 
@@ -127,9 +127,9 @@ fn report_resident() {
     let granted = resident();
     let (mut snapshot, mut reader) = (table.snapshot(), SnapshotReader::default());
     while let Some(piece) = snapshot.next_piece() {
-        reader.push(&piece).expect("it was written a moment ago");
+        reader.push(&piece).expect("the snapshot is valid");
     }
-    let read = reader.finish().expect("it was written a moment ago");
+    let read = reader.finish().expect("the snapshot is valid");
     assert_eq!(read.counts(), table.counts());
     println!(
         "a million held locks, names of 64 bytes, owners of 32: {} B resident each, {} B out of a snapshot",
@@ -143,13 +143,13 @@ fn report_keys(name_len: usize) {
     let (mut table, before) = (LockTable::default(), LIVE.load(Relaxed));
     for number in 0..MANY_LOCKS as u64 {
         let mut draft = table.draft(table.now(), u64::MAX);
-        let key = Key::new(0, padded(number as usize, name_len).as_bytes()).expect("it is short");
+        let key = Key::new(0, padded(number as usize, name_len).as_bytes()).expect("a valid key");
         draft.get(&key);
         let token = Change::Set(padded(number as usize, 36).as_str().into(), Expiry::AfterMs(30_000));
-        draft.apply(Effect::Write(key, token)).expect("it is absent");
+        draft.apply(Effect::Write(key, token)).expect("the key is absent");
         let id = TransactionId { call: CallId { node: 1, boot: 1, number }, number, oldest_awaited: number };
         let author = Author { owner: Owner::default(), connection: 1 };
-        let proposal = draft.into_proposal().expect("it is small");
+        let proposal = draft.into_proposal().expect("the draft is small");
         apply(
             &mut table,
             number / 100,

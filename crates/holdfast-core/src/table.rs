@@ -314,7 +314,7 @@ impl LockTable {
         match lease {
             Lease::Own { ttl, deadline } => LeaseSpan { ttl, deadline },
             Lease::Session(session) => {
-                self.sessions.get(session).expect("a session outlives what it keeps").span
+                self.sessions.get(session).expect("a session outlives its leases").span
             }
         }
     }

@@ -218,7 +218,7 @@ proptest! {
         drop(with_bounded_memory(bytes.len(), || encoded(&bytes).decode()));
     }
 
-    /// What was checked as an operation stays that one operation in the log.
+    /// Bytes that pass validation as one operation must decode to exactly that operation inside a batch.
     #[test]
     fn an_operation_that_decodes_is_one_operation_of_a_batch(
         op in prop::sample::select(one_of_each()),

@@ -26,10 +26,10 @@ const LOG_3: &[u8] = include_bytes!("fixtures/format-3.log");
 const OUTCOMES_3: &[u8] = include_bytes!("fixtures/format-3.outcomes");
 const SNAPSHOT_3: &[u8] = include_bytes!("fixtures/format-3.snapshot");
 const MEANING: &str = include_str!("fixtures/format-1.txt");
-/// Over the snapshot in format 1.
+/// The expected digest of the table restored from the format 1 snapshot.
 const DIGEST: u64 = 0x5b07_d542_c0f6_a2b2;
 
-/// A short history with something of everything: all operations, and all kinds of state.
+/// A short history that covers every operation and every kind of state in format 1.
 fn history() -> Vec<Batch> {
     let name = |text: &str| LockName::new(text).unwrap();
     let key = |n: u8| AttemptKey([n; 16]);
@@ -240,7 +240,7 @@ fn restored() -> LockTable {
     reader.finish().unwrap()
 }
 
-/// The table in words that do not depend on any encoding.
+/// Describes the table as text that does not depend on any encoding.
 fn meaning(table: &LockTable) -> String {
     let mut text = String::new();
     let cluster = table.cluster().unwrap();
@@ -337,7 +337,7 @@ fn a_snapshot_of_the_first_format_keeps_its_meaning() {
 #[test]
 fn the_future_of_the_snapshot_is_the_future_of_the_log() {
     let (mut replayed, mut restored) = (table_of(&read(LOG)), restored());
-    // Every wait, and the last lease of a day.
+    // Steps past the deadline of every wait, then past the end of the last lease, which lasts a day.
     for now in (5_500..700_000).step_by(500).chain([86_500_000]) {
         let ops = vec![Op::NodeHeartbeat { node: 3, boot: 1 }];
         let batch = Batch { now: ClusterTime(now), ops };
@@ -425,8 +425,8 @@ fn a_snapshot_of_the_second_format_without_its_last_records_is_refused() {
     }
 }
 
-/// Slots: of a hold from before version 3, with a gap, and of an attempt at several locks. Counted refusals, and the
-/// forced end of a session.
+/// Covers version 3: slots (of an older hold, with a gap, and of a multi-lock attempt), counted refusals, and the forced
+/// end of a session.
 fn history_3() -> Batch {
     let (lock, owner) = (LockName::new("gpus").unwrap(), Owner::new("walt").unwrap());
     let (ttl, wait) = (Ttl::default(), Wait::from_ms(0).unwrap());

@@ -113,8 +113,8 @@ fn every_transition() -> impl Iterator<Item = Op> {
     (0..).zip(transitions).map(change).chain([Op::NoteTraffic(Box::new(traffic))])
 }
 
-/// A migration from Redis, a time that slows down, and a caller's key with a named deadline and a copy:
-/// beyond a quota, then within one.
+/// Covers version 4: a migration from Redis, a clock slowdown, and a caller's transaction that sets a key with an absolute
+/// expiry and copies it, first over the quota and then within it.
 fn history_4() -> Batch {
     let transact = |node, key_bytes| {
         let effects = vec![

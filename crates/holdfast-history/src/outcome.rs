@@ -41,7 +41,7 @@ pub enum Answer {
         ttl_ms: u64,
         /// What is left of the lease.
         expires_in_ms: u64,
-        /// The numbers of its permits, if the answer has them.
+        /// The semaphore slots of the hold, if the response includes them.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         slots: Vec<u32>,
     },
@@ -88,7 +88,7 @@ pub struct Holder {
     /// The holder's permits. Only present in reads of a semaphore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub permits: Option<u32>,
-    /// The numbers of its permits, which only reads show.
+    /// The holder's semaphore slots. Only present in reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub slots: Vec<u32>,
 }

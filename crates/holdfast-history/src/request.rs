@@ -165,7 +165,7 @@ impl Request {
         }
     }
 
-    /// How much of the lock an acquire or a take asks for.
+    /// The share that an HTTP acquire or a Redis lock request asks for.
     pub(crate) fn share(&self) -> Option<Share> {
         match *self {
             Self::Acquire { mode, limit, permits, .. } => {

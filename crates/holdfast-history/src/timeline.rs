@@ -70,7 +70,7 @@ impl Scale {
     pub(crate) fn place(self, at: u64, width: u64) -> u64 {
         let at = at.clamp(self.from, self.until) - self.from;
         let place = u128::from(at) * u128::from(width) / u128::from(self.until - self.from);
-        u64::try_from(place).expect("it is at most the width")
+        u64::try_from(place).expect("the column is within the width")
     }
 
     fn bar(self, operation: &Operation) -> String {

@@ -84,7 +84,7 @@ async fn an_endless_script_is_stopped_wherever_it_hides() {
     Client::new().fails(&scripts.map(|text| (text, OUT_OF_TIME))).await;
 }
 
-/// The machine's speed decides whether its time or its work runs out first.
+/// Whether the script hits the time limit or the work limit first depends on the machine's speed.
 #[tokio::test]
 async fn an_endless_loop_of_commands_is_stopped() {
     let mut client = Client::new();
@@ -190,7 +190,7 @@ async fn a_script_leaves_nothing_for_the_next() {
 async fn a_script_that_stays_loaded_starts_afresh_with_its_own_arguments() {
     let mut client = Client::new();
     let mut scripts = Vec::new();
-    // More than a thread keeps loaded.
+    // More scripts than a thread keeps loaded.
     for number in 0..20 {
         let text =
             format!("local seen = {{}}; table.insert(seen, ARGV[1]); return {number} .. table.concat(seen)");

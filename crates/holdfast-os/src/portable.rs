@@ -27,8 +27,8 @@ pub fn extra_fatal_signals() -> impl Iterator<Item = c_int> {
     std::iter::empty()
 }
 
-/// Does nothing. Keepalive finds a dead peer of an idle connection, and the system's limit of retransmissions that of a
-/// busy one.
+/// Does nothing on this platform. A dead peer is still detected: by TCP keepalive on an idle connection, and by the
+/// system's retransmission limit on a busy one.
 pub fn set_unacknowledged_timeout(_socket: &Socket, _timeout: Duration) -> io::Result<()> {
     Ok(())
 }

@@ -161,7 +161,7 @@ impl Node {
         let key_bytes_max = addresses.redis.as_ref().map(|_| config.redis.key_bytes_max);
         let upstream = Upstream::start(service.clone(), config.redis_upstream, key_bytes_max);
         startup_server.shutdown().await;
-        let client_listeners = Arc::into_inner(client_listeners).expect("the task that shared it has ended");
+        let client_listeners = Arc::into_inner(client_listeners).expect("the startup server has stopped");
         let log = RequestLog::new(config.slow_request);
         let certified = transport.certificates().map(Certificates::dns_names).unwrap_or_default();
         let page_hosts = PageHosts::of_node(&client_url, &[config.page_hosts, certified].concat()).await;

@@ -1,4 +1,4 @@
-//! Rights, limits and the audit log, on the service of one node and without any protocol.
+//! Permissions, limits and the audit log, tested directly on one node's service, without HTTP or Redis.
 
 #![allow(clippy::unwrap_used, reason = "a test that meets a surprise has failed")]
 

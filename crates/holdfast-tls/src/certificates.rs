@@ -75,10 +75,11 @@ impl Certificates {
 
     /// Reads the directory again, and returns whether it has changed. Later handshakes use the new files.
     ///
-    /// `revoked.crl` is read apart from the other files, so that no problem of theirs delays a revocation.
+    /// `revoked.crl` is loaded independently, so that an error in another file does not delay a revocation.
     ///
     /// # Errors
-    /// A new file is not valid, or `revoked.crl` has lost entries. What it would have replaced stays in use.
+    /// Fails if a new file is invalid or `revoked.crl` has lost entries, in which case the previously loaded data stays
+    /// in use. Also fails if a node's own certificate has been revoked.
     pub fn reload(&self) -> Result<bool, FolderError> {
         let mut reloading = lock(&self.0.reloading);
         let mut next = self.snapshot();

@@ -39,7 +39,7 @@ impl Certificate {
     }
 
     pub(crate) fn x509(&self) -> X509Certificate<'_> {
-        x509_parser::parse_x509_certificate(&self.der).expect("it was parsed before").1
+        x509_parser::parse_x509_certificate(&self.der).expect("the certificate was parsed before").1
     }
 
     pub(crate) fn identity(&self, roles: &RoleNames) -> Identity {

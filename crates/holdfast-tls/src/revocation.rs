@@ -79,7 +79,7 @@ impl RevocationList {
     /// Whether this CA is the list's issuer. Returns false if the signature is known to be wrong.
     pub(crate) fn is_of(&self, ca: &Certificate) -> bool {
         let is_forged = || {
-            let (_, list) = x509_parser::parse_x509_crl(&self.der).expect("it was parsed before");
+            let (_, list) = x509_parser::parse_x509_crl(&self.der).expect("the CRL was parsed before");
             list.verify_signature(ca.x509().public_key()) == Err(X509Error::SignatureVerificationError)
         };
         self.issuer == ca.subject && !is_forged()

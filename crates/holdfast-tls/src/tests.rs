@@ -1,4 +1,4 @@
-//! Real folders, and handshakes in memory.
+//! Tests with real certificate directories and in-memory handshakes.
 
 mod chains;
 mod revocation;
@@ -72,7 +72,7 @@ fn client(folder: &Path) -> ClientConfig {
     Certificates::open(folder).unwrap().client_config()
 }
 
-/// Shows a certificate and signs with a key, without any check.
+/// Presents `certificate` and signs with `key`, without checking that they match.
 fn unchecked(certificate: &Path, key: &Path) -> Arc<SingleCertAndKey> {
     let chain =
         CertificateDer::pem_file_iter(certificate.join(TLS_CRT)).unwrap().map(Result::unwrap).collect();
@@ -117,7 +117,7 @@ fn transfer(from: &mut Connection, to: &mut Connection) -> Result<(), rustls::Er
     Ok(())
 }
 
-/// Connects a client's folder to a node. Returns what the node has accepted, or its sentence about the refusal.
+/// Connects to a node with the client certificate in `folder`. Returns the accepted certificate, or the error message.
 fn connect(folder: &Path, node: &NodeTls) -> Result<AcceptedCertificate, String> {
     connect_with(client(folder), node)
 }

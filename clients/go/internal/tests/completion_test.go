@@ -10,7 +10,7 @@ import (
 	"holdfast.example/holdfast"
 )
 
-// A stoppedJob is what the work of Once has while it is told to stop.
+// A stoppedJob holds the handles through which a Once job can notice that it must stop.
 type stoppedJob struct {
 	ctx     context.Context
 	held    *holdfast.Held

@@ -22,7 +22,7 @@ import (
 
 const shortTTL = 6 * time.Second
 
-// freeAddress is on a loopback address of its own, where no other test takes the port meanwhile.
+// freeAddress returns a free port on a random loopback address, so that other tests do not take it.
 func freeAddress() string {
 	listener := must(net.Listen("tcp", fmt.Sprintf("127.%d.%d.%d:0", 1+rand.N(254), 1+rand.N(254), 1+rand.N(254))))
 	defer listener.Close()
@@ -122,7 +122,8 @@ func TestLostQuorumEndsTheHoldAtItsDeadlineAndIsLogged(t *testing.T) {
 	contains(t, logged.String(), fmt.Sprintf("lock=job fence=%d reason=deadline", held.Fence()))
 }
 
-// pausedHolder runs in a child process. It prints its fence, waits for a line, and prints what its context says.
+// pausedHolder runs in a child process. It prints its fence, waits for a line of input, and prints the state of the
+// hold's context.
 func pausedHolder() {
 	held := must(must(holdfast.New()).Lock(context.Background(), os.Getenv("PAUSED_HOLDER"), holdfast.TTL(3*time.Second)))
 	fmt.Println(held.Fence())

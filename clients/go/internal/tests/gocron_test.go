@@ -54,7 +54,7 @@ func startSchedulers(t *testing.T, program, mode string, nodes []node) *runLog {
 	return &runLog{T: t, lines: bufio.NewReader(reader)}
 }
 
-// await returns when this many runs have begun, none of them during another.
+// await waits for count runs to begin, and checks that they do not overlap.
 func (l *runLog) await(count int) {
 	for count > 0 {
 		var event string

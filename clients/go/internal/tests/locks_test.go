@@ -323,7 +323,7 @@ func TestCloseEndsCallsAndReleasesLocks(t *testing.T) {
 	})
 }
 
-// It is not parallel, so no other client runs meanwhile.
+// This test is not parallel, so that it sees no goroutines of other tests' clients.
 func TestReleaseLeavesNoGoroutineButThoseOfIdleConnections(t *testing.T) {
 	s := newScene(t, connect(t), connect(t))
 	held, waiter := s.lock(), s.waiter()

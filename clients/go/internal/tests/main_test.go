@@ -31,9 +31,9 @@ const patience = time.Minute
 var (
 	binary    = must(filepath.Abs(cmp.Or(os.Getenv("HOLDFAST_BINARY"), "../../../../target/debug/holdfast")))
 	endpoints []string // The cluster that the tests share.
-	// A lease that no test outlives: a lock that is free was released.
+	// This TTL outlasts every test, so a free lock must have been released.
 	hour = holdfast.TTL(time.Hour)
-	// Keeps the names of a repeated test apart.
+	// nameCount keeps lock names unique when a test is repeated.
 	nameCount atomic.Int64
 )
 
@@ -212,7 +212,7 @@ func (s *scene) awaitQueue(length int) {
 	eventually(s.T, func() bool { return s.state().QueueLength == length })
 }
 
-// waiter returns when its attempt is the last of the queue.
+// waiter starts an acquire in the background, and returns once it has joined the queue.
 func (s *scene) waiter(options ...holdfast.Option) func() (*holdfast.Held, error) {
 	s.Helper()
 	before := s.state().QueueLength

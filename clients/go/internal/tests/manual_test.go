@@ -12,7 +12,7 @@ import (
 // Debian's golang-github-robfig-cron-dev puts the real scheduler here.
 const cronSource = "/usr/share/gocode/src/github.com/robfig/cron"
 
-// A block that is no file or test of its own becomes the body of a function.
+// A code block that is not a complete file or test is wrapped in a function.
 const fragments = `package main
 
 import (
@@ -39,7 +39,7 @@ func runBlock(t *testing.T, block func(context.Context, *holdfast.Client) error)
 }
 `
 
-// It follows the page's steps to add the client to a module outside the repository, and runs every block of Go there.
+// This test follows the manual to add the client to an external module, and runs every Go code block there.
 func TestManualWorksFromAnotherModule(t *testing.T) {
 	if _, err := os.Stat(cronSource); err != nil && os.Getenv("CI") != "true" {
 		t.Skip("golang-github-robfig-cron-dev is not installed")

@@ -1,4 +1,4 @@
-// `await using`, as the compiler turns it into code for Node 20. It needs no types of Node.
+// Tests `await using` as compiled for Node 20. This file does not need Node's type definitions.
 
 import { Client, DeadlockError, type Held, LockLostError } from "holdfast-client";
 import { FakeClient } from "holdfast-client/testing";

@@ -17,7 +17,7 @@ pub struct HoldfastClient {
     /// The owner as a JSON string.
     owner: String,
     ttl: Duration,
-    /// The first half of all its tokens.
+    /// The first half of every token that this client generates.
     secret: u64,
     /// The number of attempts, which is the second half of the current token.
     attempts: u64,

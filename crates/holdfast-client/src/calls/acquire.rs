@@ -95,7 +95,7 @@ impl Client {
         }
     }
 
-    /// Asks the service whether a hold of this program's parent blocks the attempt.
+    /// Checks whether the attempt is blocked by a lock that a parent process holds.
     async fn find_self_deadlock(&self, target: &Target, acquire: &Acquire) -> Option<CallError> {
         for (name, share) in target.shares(acquire.share) {
             for outer in self.running_under().iter().filter(|outer| outer.name == name) {

@@ -29,9 +29,9 @@ pub(super) struct Admission<'a> {
     client: &'a Client,
     /// The end of the wait. An endless wait has none.
     pub(super) wait_end: Option<Moment>,
-    /// The client's timeout counts from here.
+    /// The time from which the client's timeout is measured.
     pub(super) admitted: Moment,
-    /// Only an acquire that waits has one.
+    /// The per-lock limit on waiting requests, or `None` if the acquire does not wait.
     lock_limit: Option<LockLimit<'a>>,
     lock_permit: Option<OwnedSemaphorePermit>,
     wait_permit: Option<SemaphorePermit<'a>>,
@@ -70,7 +70,8 @@ impl<'a> Admission<'a> {
         self.wait_end.map(|end| end.max(self.admitted.after(self.client.shared.timeout)))
     }
 
-    /// Returns when the next attempt may begin. One that may not wait keeps the returned permit while it runs.
+    /// Waits until the next attempt may start. An attempt that may not queue in the cluster gets a permit, which the
+    /// caller must keep while the attempt runs.
     pub(super) async fn next(&mut self) -> Result<Option<SemaphorePermit<'a>>, CallError> {
         let client = self.client;
         let Some(lock_limit) = &self.lock_limit else {

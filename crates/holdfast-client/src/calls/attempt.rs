@@ -1,9 +1,9 @@
-//! One attempt: one token, and as many requests and endpoints as it takes.
+//! Runs one acquire attempt, which keeps its token across retries and endpoints.
 //!
 //! A waiting request is replaced when its node fails a readiness probe, when the long poll is over, or when the client's
 //! certificate was renewed. The old request stays open for a while, because closing it before the new one has arrived
-//! would give up the place in the queue. Only the response to the newest request counts, because closing that request would
-//! give the grant back.
+//! would give up the place in the queue. Only the response to the newest request counts, because closing that request
+//! would give the grant back.
 
 use std::time::Duration;
 
@@ -41,16 +41,16 @@ pub(super) struct Attempt<'a, T> {
     acquire: &'a Acquire,
     interval: Interval,
     started: Moment,
-    /// Until when its requests wait in the cluster.
+    /// The time at which the attempt stops waiting in the cluster's queue.
     wait_end: Option<Moment>,
     /// The later of the wait's end and the client's timeout. An endless wait has none.
     deadline: Option<Moment>,
-    /// At most two, the newest last.
+    /// The requests in flight, oldest first. There are at most two.
     requests: Vec<InFlight<'a, T>>,
     retries: Retries<'a>,
     failing_since: Option<Moment>,
     had_contact: bool,
-    /// The timeout of the next request, if that does not wait.
+    /// The timeout for the next non-waiting request.
     timeout: Duration,
 }
 
@@ -58,7 +58,7 @@ struct InFlight<'a, T> {
     at: usize,
     sent: Moment,
     wait: Duration,
-    /// The state of the certificate directory when it was sent.
+    /// The generation of the certificate directory when the request was sent.
     generation: u64,
     answer: BoxFuture<'a, Result<Answer<T>, Failure>>,
 }

@@ -35,7 +35,8 @@ impl Client {
         self.call(Request::post(lock_path(&lock_name(name)?, "/force-leave"), &body)).await
     }
 
-    /// Ends the waits of an owner, and its holds up to a fence. Repeat it while some are `remaining`.
+    /// Removes an owner's waiters and revokes its holds up to a fence. Call it again while the response reports any as
+    /// `remaining`.
     pub async fn force_release_all(
         &self,
         request: &ForceReleaseAllRequest,

@@ -10,11 +10,11 @@ use crate::time::clock::Moment;
 pub(crate) struct Granted {
     /// When the request was sent.
     pub(crate) sent: Moment,
-    /// A grant of several locks names no owner.
+    /// `None` for a multi-lock grant, whose response does not include the owner.
     pub(crate) owner: Option<String>,
     pub(crate) token: Token,
     pub(crate) ttl_ms: u64,
-    /// The rest of the maximum hold, if there is one.
+    /// The time left until the maximum hold time is reached, if one is set.
     pub(crate) max_left_ms: Option<u64>,
     pub(crate) grants: Vec<Fenced>,
     /// The slots of each grant. Empty if the body was read as a type without slots.

@@ -1,4 +1,4 @@
-//! Reads with parameters that the typed calls do not have.
+//! Generic `GET` requests, for query parameters that the typed methods do not support.
 
 use serde::de::DeserializeOwned;
 

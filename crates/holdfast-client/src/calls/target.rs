@@ -87,7 +87,8 @@ impl Target {
         }
     }
 
-    /// The service rejects it unless the token holds all the locks. `run` applies to a single lock.
+    /// Builds a release, which the service rejects unless the token holds all the locks. `run` only applies to a single
+    /// lock.
     pub(crate) fn release(&self, token: &Token, run: Run) -> Request {
         let (token, done) = (token.expose().into(), run == Run::Done);
         match self {

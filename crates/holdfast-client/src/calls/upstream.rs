@@ -12,7 +12,7 @@ use crate::http::retry::RetryPolicy;
 use crate::model::answer::Answer;
 use crate::model::error::CallError;
 
-/// A switch scans the whole old Redis first.
+/// This timeout is long because a take-over or hand-back may scan the whole old Redis.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(1_800);
 
 impl Client {

@@ -16,7 +16,7 @@ pub enum AcquireError {
         holder: Option<HeldBy>,
         /// The number of waiters.
         queue_length: u64,
-        /// The rest of the delay after a lost holder.
+        /// The remaining lock delay after the previous hold expired or was revoked.
         delay: Option<Duration>,
     },
     /// Waiting would deadlock. Release these locks and acquire them again, in one request if possible.

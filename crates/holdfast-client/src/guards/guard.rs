@@ -30,9 +30,9 @@ pub struct Guard {
     pub(super) target: Target,
     owner: Option<String>,
     token: Token,
-    /// Never empty.
+    /// The locks with their fences. Never empty.
     grants: Vec<Fenced>,
-    /// One list for each grant.
+    /// The semaphore slots of each grant.
     slots: Vec<Vec<u32>>,
     pub(super) lease: Arc<Lease>,
     pub(super) renewing: Task,

@@ -155,7 +155,7 @@ impl Lease {
         *self.max_deadline.lock().expect("no holder panics")
     }
 
-    /// Records the rest of the maximum hold, from the response to a request that was sent at `sent`.
+    /// Records when the maximum hold time ends, based on the response to a request sent at `sent`.
     pub(crate) fn set_max_hold(&self, sent: Moment, max_left_ms: Option<u64>) {
         if let Some(left) = max_left_ms.map(Duration::from_millis) {
             *self.max_deadline.lock().expect("no holder panics") = Some(local_deadline(sent, left));

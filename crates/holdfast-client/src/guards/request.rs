@@ -65,7 +65,7 @@ pub struct LockRequest {
     listener: Option<Listener>,
 }
 
-/// Names the holder that blocks an attempt: see [`LockRequest::on_wait`].
+/// Reports the holder that blocks an attempt: see [`LockRequest::on_wait`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WaitNotice {
     /// The attempt has waited for half a second.
@@ -280,7 +280,8 @@ impl LockRequest {
                 !self.client.abandon(&target, token, ABANDON_TIMEOUT).await
             }
             (Err(AcquireError::Unreachable(outage)), _) => outage.may_have_happened,
-            // These errors rarely hide a grant, but in a session that grant would never expire.
+            // The lock may have been granted despite these errors. That is rare, but in a session the hold would never
+            // expire.
             (Err(AcquireError::WaitTimeout | AcquireError::Protocol(_)), _) => self.session.is_some(),
             _ => false,
         };
@@ -365,7 +366,7 @@ impl LockRequest {
         Ok(Guard::new(target.clone(), granted, Lease::new(&self.client, ttl, deadline, self.session.clone())))
     }
 
-    /// Renews a grant. It stays unchanged if the renewal is not answered in time.
+    /// Renews a grant, or leaves `granted` unchanged if the renewal times out.
     async fn confirm(
         &self,
         target: &Target,
@@ -382,7 +383,7 @@ impl LockRequest {
         }
     }
 
-    /// Converts the error, and informs the listener and the session of what concerns them.
+    /// Converts the error, and notifies the wait listener or the session if it affects them.
     pub(super) fn acquire_error(&self, error: CallError) -> AcquireError {
         let refusal = match error {
             CallError::Refused(refusal) => refusal,

@@ -72,7 +72,7 @@ pub struct ApiKey {
 
 struct KeyFile {
     path: PathBuf,
-    /// When it was last read, its time of modification then, and the last valid key in it.
+    /// The time of the last read, the file's modification time at that read, and the last valid key.
     latest: Mutex<(Instant, Option<SystemTime>, String)>,
 }
 
@@ -82,7 +82,8 @@ impl ApiKey {
         Self::parse(text.as_ref(), "the string")
     }
 
-    /// Reads a file that contains only the key. When the file gets another valid key, a client sends that one.
+    /// Reads a file that contains only the key. If the file is later updated with another valid key, clients switch to
+    /// the new key without a restart.
     pub fn from_file(path: &Path) -> Result<Self, CredentialsError> {
         let Self { text, .. } = Self::read(path)?;
         // A pipe can be read only once.
@@ -115,7 +116,7 @@ impl ApiKey {
         let Some(file) = &self.file else { return self.text.clone() };
         let modified = file.path.metadata().and_then(|metadata| metadata.modified()).ok();
         let (read_at, version, text) = &mut *file.latest.lock().expect("no holder panics");
-        // Two writes can have the same time of modification.
+        // Also reload periodically, because two writes can have the same modification time.
         if modified != *version || read_at.elapsed() >= KEY_RELOAD_INTERVAL {
             (*read_at, *version) = (Instant::now(), modified);
             if let Ok(key) = Self::read(&file.path) {

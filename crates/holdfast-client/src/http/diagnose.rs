@@ -7,7 +7,7 @@ use std::io::{self, ErrorKind};
 
 use holdfast_tls::rustls::{self, CertificateError};
 
-/// Says which step failed. The command line chooses its advice by the first words.
+/// Describes which step failed. The CLI matches the start of this message to choose its advice.
 pub(super) fn describe(error: &reqwest::Error) -> String {
     let root = causes(error).last().unwrap_or(error).to_string();
     // reqwest has no methods for these errors of hyper.

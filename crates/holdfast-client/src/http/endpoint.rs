@@ -109,7 +109,7 @@ impl Endpoints {
             self.current.compare_exchange(at, (at + 1) % self.len(), Ordering::Relaxed, Ordering::Relaxed);
     }
 
-    /// Stays with an endpoint that has answered after the call had moved on.
+    /// Switches back to an endpoint whose response arrived after the call had failed over.
     pub(crate) fn return_to(&self, at: usize) {
         self.current.store(at, Ordering::Relaxed);
     }

@@ -1,4 +1,4 @@
-//! The connections for one kind of request, and the address of each new one.
+//! A connection pool for one kind of request, with failover between a host's IP addresses.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -40,10 +40,11 @@ impl Lane {
     }
 }
 
-/// reqwest tries the next address only if it cannot connect, and a frozen process still accepts connections.
+/// A DNS resolver that rotates a host's addresses after a failure. reqwest alone only tries the next address if it cannot
+/// connect, and a frozen process still accepts connections.
 #[derive(Clone, Debug, Default)]
 struct Resolver {
-    /// For each host, how many of its addresses go last.
+    /// For each host, the number of resolved addresses to rotate from the front of the list to the back.
     skipped: HashMap<String, usize>,
 }
 

@@ -13,11 +13,11 @@ const DESCRIPTORS_MAX: u64 = 32_768;
 /// Each kind of call has its own permits, so none queues behind another kind.
 #[derive(Debug)]
 pub(crate) struct Limits {
-    /// Waits in the cluster's queues.
+    /// Limits the requests that wait in the cluster's queues.
     pub(crate) waits: Semaphore,
-    /// Tries of the waiters that have no permit to wait.
+    /// Limits the polling requests of waiters that did not get a permit from `waits`.
     pub(crate) polls: Semaphore,
-    /// Each waiter that polls has a clone, so the reference count is their number.
+    /// Counts the polling waiters: each one holds a clone of this `Arc`.
     pub(crate) pollers: Arc<()>,
     renewals: Semaphore,
     releases: Semaphore,
@@ -61,7 +61,7 @@ impl Limits {
     }
 }
 
-/// The permits that the waiters for the same locks share. The last waiter removes them.
+/// A semaphore shared by all waiters for the same set of locks. It is removed when the last waiter leaves.
 pub(crate) struct LockLimit<'a> {
     pub(crate) permits: Arc<Semaphore>,
     limits: &'a Limits,
@@ -71,7 +71,7 @@ pub(crate) struct LockLimit<'a> {
 impl Drop for LockLimit<'_> {
     fn drop(&mut self) {
         let mut by_lock = self.limits.by_lock.lock().expect("no holder panics");
-        let (_, waiters) = by_lock.get_mut(&self.key).expect("it stays while it has waiters");
+        let (_, waiters) = by_lock.get_mut(&self.key).expect("a lock with waiters has an entry");
         *waiters -= 1;
         if *waiters == 0 {
             by_lock.remove(&self.key);

@@ -16,7 +16,7 @@ pub(crate) struct Request {
     /// Path and query, percent-encoded.
     pub(crate) path: String,
     pub(crate) json: Option<Bytes>,
-    /// Whether it changes nothing.
+    /// Whether the request is read-only.
     pub(crate) is_read: bool,
 }
 
@@ -47,7 +47,7 @@ impl Request {
         Self { method, path: path.into(), json: Some(json.into()), is_read: false }
     }
 
-    /// The path of a write ends with its action.
+    /// Classifies the request. For a write, the last path segment is the action.
     pub(crate) fn purpose(&self) -> Purpose {
         let route = self.path.split('?').next().unwrap_or_default();
         match route.rsplit('/').next() {

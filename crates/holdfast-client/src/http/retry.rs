@@ -19,10 +19,10 @@ pub(crate) struct RetryPolicy {
     pub(crate) first_timeout: Duration,
     pub(crate) timeout_max: Duration,
     pub(crate) pause_max: Duration,
-    /// Whether a request is sent again although it may have had its effect.
+    /// Whether a request may be retried even if it might already have been applied.
     pub(crate) is_idempotent: bool,
-    /// The deadline is the end of a lease. One request then gets only a part of the time that is left. It stays open
-    /// while the next node is asked, because the cluster may be merely slow.
+    /// Whether the deadline is the end of a lease. If so, each request gets only part of the remaining time before the
+    /// next node is tried. The earlier request stays open, because the cluster may just be slow.
     pub(crate) is_renewal: bool,
 }
 
@@ -66,7 +66,7 @@ pub(crate) struct Retries<'a> {
     endpoints: &'a Endpoints,
     transport: &'a Transport,
     purpose: Purpose,
-    /// The current try has not begun before this.
+    /// A lower bound on the start time of the current request.
     since: Instant,
     backoff: Backoff,
     /// The last failure of each endpoint, in the order of the first try.
@@ -129,7 +129,7 @@ impl<'a> Retries<'a> {
             self.endpoints.fail_over(at);
         }
         match self.failures.iter_mut().find(|(known, _)| *known == at) {
-            // The deadline has cut this request short, so the earlier failure says more.
+            // Keep the earlier failure, which is more informative than a request cut short by the deadline.
             Some((_, Failure::Transient { .. } | Failure::NotConnected(_))) if time_left.is_zero() => {}
             Some((_, last)) => *last = failure,
             None => self.failures.push((at, failure)),

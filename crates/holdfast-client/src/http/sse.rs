@@ -9,7 +9,7 @@ pub(crate) struct Message {
     /// The field `event`. A keep-alive has none.
     pub(crate) kind: Option<String>,
     pub(crate) data: String,
-    /// `id`, where it is a number.
+    /// The `id` field, if it is numeric.
     pub(crate) id: Option<u64>,
 }
 

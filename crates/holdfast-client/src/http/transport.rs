@@ -35,10 +35,10 @@ pub(crate) enum Tls {
     Folder(Certificates),
 }
 
-/// The connections that were made with one state of the certificate directory.
+/// The connections for one generation of the certificate directory.
 #[derive(Debug)]
 struct Pool {
-    /// For renewals and releases, so that no wait takes their connections.
+    /// Reserved for renewals and releases, so that waiting requests cannot occupy their connections.
     holders: Lane,
     others: Lane,
     handshake: Option<Handshake>,
@@ -84,12 +84,13 @@ impl Transport {
         Self { pool: Mutex::new(Pool::new(&tls, tls.generation(), connect_timeout)), tls, connect_timeout }
     }
 
-    /// Rises when the certificate directory changes.
+    /// A counter that increases when the certificate directory changes.
     pub(crate) fn generation(&self) -> u64 {
         self.tls.generation()
     }
 
-    /// After a change of the directory no request uses an old connection, whose certificate may soon expire.
+    /// Returns the pool, replacing it if the certificate directory has changed, because the certificate of the old
+    /// connections may expire soon.
     fn pool(&self) -> MutexGuard<'_, Pool> {
         let generation = self.generation();
         let mut pool = self.pool.lock().expect("no holder panics");

@@ -54,7 +54,7 @@ impl CallError {
     }
 
     fn from_json(status: u16, problem: &Value) -> Self {
-        Self::Refused(Refusal::parse(status, &problem.to_string().into()).expect("it has a code"))
+        Self::Refused(Refusal::parse(status, &problem.to_string().into()).expect("the problem has a code"))
     }
 }
 
@@ -75,7 +75,7 @@ pub struct Refusal {
     pub queue_length: Option<u64>,
     /// With `deadlock`: the locks of the cycle.
     pub cycle: Vec<String>,
-    /// With `held`: the rest of the delay after a lost holder.
+    /// With `held`: the remaining lock delay after the previous hold expired or was revoked.
     pub delay: Option<Duration>,
     /// With `already_done`: the completed run.
     pub already_done: Option<AlreadyDone>,
@@ -160,7 +160,7 @@ pub struct AlreadyDone {
     pub owner: String,
     /// The fence of that run.
     pub fence: u64,
-    /// The rest of the period.
+    /// The time until the next run is allowed.
     pub next_in: Duration,
     /// The time since the run was completed.
     pub done_ago: Duration,

@@ -1,4 +1,4 @@
-//! The environment in which `holdfast lock` tells its command which locks it holds.
+//! The environment variables through which `holdfast lock` tells its child process which locks it holds.
 
 use holdfast_api::Fenced;
 

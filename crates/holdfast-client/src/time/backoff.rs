@@ -18,7 +18,7 @@ impl Backoff {
         Self { next: FIRST.min(longest), longest }
     }
 
-    /// The next pause: between half of the nominal one and all of it.
+    /// Returns the next delay, chosen at random between 50% and 100% of the nominal delay.
     pub(crate) fn pause(&mut self) -> Duration {
         let nominal = self.next;
         self.next = (nominal * 2).min(self.longest);

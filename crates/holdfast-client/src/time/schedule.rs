@@ -1,7 +1,7 @@
-//! Once per interval of a schedule that jitters.
+//! Jitter tolerance for jobs that run once per interval.
 //!
-//! The service counts a period from the grant of the completed run. If a tick is less late than the previous one, it falls
-//! into that period and its run is skipped. So the client asks for a period that is shorter than the interval.
+//! The service counts a period from the grant of the completed run. If a tick is less late than the previous one, it
+//! falls into that period and its run is skipped. So the client asks for a period that is shorter than the interval.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub fn schedule_tolerance(interval: Duration) -> Duration {
     (interval / 10).max((interval / 4).min(SHORT_MAX))
 }
 
-/// The period to ask the service for, so that each interval of a schedule has its run.
+/// The period to request from the service: the interval minus the jitter tolerance, so that no run is skipped.
 pub fn schedule_period(interval: Duration) -> Duration {
     interval - schedule_tolerance(interval)
 }

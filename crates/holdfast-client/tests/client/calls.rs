@@ -37,7 +37,7 @@ async fn an_endpoint_that_answers_garbage_causes_a_failover() {
     let garbage = tokio::spawn(async move {
         loop {
             let (mut stream, _) = listener.accept().await.unwrap();
-            // Whether the client has gone already makes no difference.
+            // Ignore write errors, because the client may already have disconnected.
             let _ = stream.write_all(b"\x00\xffSSH-2.0 not HTTP at all\r\n\r\n").await;
         }
     });

@@ -49,7 +49,7 @@ async fn a_waiter_repeats_its_request_with_a_renewed_certificate() {
     let _waiter = tokio::spawn(async move { client.lock("db").wait_forever().acquire().await });
     fake.until_seen("acquire", 1).await;
     pki.renew_client_as("renewed");
-    // Waiting ends after 20 s, before the long poll would replace the request.
+    // `until_seen` times out after 20 s, so the regular long-poll replacement cannot satisfy it.
     fake.until_seen("acquire", 2).await;
     let seen = fake.seen("acquire");
     assert_eq!((seen[1].token(), seen[1].certificate.as_deref()), (seen[0].token(), Some("renewed")));

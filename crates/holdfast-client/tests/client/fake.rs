@@ -56,7 +56,7 @@ impl Seen {
 pub(crate) enum Reply {
     /// A status and a body.
     Body(u16, String),
-    /// Another reply, but later.
+    /// Sends the inner reply after a delay.
     Later(Duration, Box<Reply>),
     /// Status 307 with this location.
     Redirect(String),
@@ -80,7 +80,7 @@ pub(crate) fn problem(status: u16, code: &str) -> Reply {
     )
 }
 
-/// The grant that a request asks for, with a field that no client knows.
+/// Grants the request. The body includes an unknown field, which the client must ignore.
 pub(crate) fn grant(seen: &Seen, fence: u64) -> Reply {
     let ttl_ms = seen.body["ttl_ms"].as_u64().unwrap_or(30_000);
     let owner = seen.body["owner"].as_str().unwrap_or("anonymous");
@@ -91,7 +91,7 @@ pub(crate) fn grant(seen: &Seen, fence: u64) -> Reply {
     Reply::Body(200, grant.to_string())
 }
 
-/// The leadership that a campaign asks for, or that a proclamation changes.
+/// A successful response to a campaign or a proclaim request.
 pub(crate) fn lead(seen: &Seen, fence: u64) -> Reply {
     let ttl_ms = seen.body["ttl_ms"].as_u64().unwrap_or(30_000);
     let lead = json!({
@@ -291,7 +291,7 @@ async fn serve(stream: TcpStream, state: Arc<State>) {
 
 async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin, certificate: Option<String>, state: &State) {
     let service = service_fn(|request| answer(request, certificate.clone(), state));
-    // An error is a connection that a script or the client has closed.
+    // Ignore errors, which only mean that the script or the client closed the connection.
     let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }
 
@@ -325,7 +325,7 @@ async fn answer(
 
 async fn carry_out(reply: Reply) -> Result<Response<Full<Bytes>>, std::io::Error> {
     match reply {
-        // As text/html on purpose: what counts is the body.
+        // The content type is deliberately wrong, because the client must rely on the body alone.
         Reply::Body(status, body) => Ok(Response::builder()
             .status(status)
             .header("content-type", "text/html")

@@ -28,9 +28,9 @@ use std::time::Duration;
 
 use holdfast_client::{Client, Guard, LockRequest};
 
-/// The TTL of holds that a test wants to lose. Short: it is the thing under test.
+/// The TTL for tests that wait for a lease to expire.
 const SHORT: Duration = Duration::from_millis(400);
-/// The TTL of holds that a test wants to keep, on a busy machine too.
+/// The TTL for tests whose lease must not expire, even on a busy machine.
 const LONG: Duration = Duration::from_secs(6);
 
 fn client(fakes: &[&fake::Fake]) -> Client {

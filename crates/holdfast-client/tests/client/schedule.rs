@@ -16,7 +16,7 @@ const HOUR: u64 = 3_600 * SECOND;
 const DAY: u64 = 24 * HOUR;
 const INTERVALS: u64 = 60;
 
-/// What a job asks for beside its TTL, for a period in milliseconds.
+/// Builds a job's hold options from a period in milliseconds.
 type Ask = fn(u64) -> HoldOptions;
 
 fn once(period_ms: u64) -> HoldOptions {
@@ -45,7 +45,7 @@ impl Service {
         self.table.apply(&Batch::decode(&encoder.finish()).unwrap()).outcomes.remove(0)
     }
 
-    /// A tick of some machine's schedule: whether the job ran.
+    /// Simulates one scheduler tick, and returns whether the job ran.
     fn runs(&mut self, at_ms: u64, terms: HoldOptions) -> bool {
         self.jobs += 1;
         let lock = LockName::new("nightly").unwrap();

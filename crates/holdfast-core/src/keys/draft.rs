@@ -303,7 +303,7 @@ impl Draft {
         self.budget.of_effects = 0;
         for step in &steps {
             self.budget.of_effects += self.work_of(&step.effect);
-            self.stage(step).expect("it was applied before");
+            self.stage(step).expect("the step succeeded before");
         }
         self.budget.count(self.budget.of_effects);
         self.size = steps.iter().fold(Size::default(), |size, step| size.with(&step.effect));

@@ -217,7 +217,7 @@ impl<'a> TakeView<'a> {
     pub(crate) fn of(name: &'a str, key: &'a Key, entry: &'a Entry) -> Option<Self> {
         let take = entry.take.as_ref()?;
         let ttl_ms = entry.lease.map_or(u64::MAX, |lease| lease.ttl_ms.get());
-        let ttl = Ttl::from_ms(ttl_ms.clamp(Ttl::MIN_MS.into(), Ttl::MAX_MS.into())).expect("it is in range");
+        let ttl = Ttl::from_ms(ttl_ms.clamp(Ttl::MIN_MS.into(), Ttl::MAX_MS.into())).expect("TTL is clamped");
         let (fence, granted_at, deadline) = (take.fence, take.granted_at, entry.deadline());
         Some(Self { name, key, owner: &take.owner, fence, granted_at, deadline, ttl })
     }
@@ -238,7 +238,7 @@ impl<'a> TakeView<'a> {
             Some(_) => r#"{"via":"redis"}"#,
             None => Self::METADATA_WITHOUT_TTL,
         };
-        Metadata::new(json).expect("it is short")
+        Metadata::new(json).expect("the metadata is short")
     }
 }
 

@@ -82,7 +82,7 @@ pub(crate) type Tombstones = TombstoneMap<AttemptKey, Tombstone>;
 impl Tombstones {
     /// Records the successor of an attempt that just handed its lock over.
     pub(crate) fn set_successor(&mut self, key: &AttemptKey, successor: &Owner) {
-        let tombstone = self.by_key.get_mut(key).expect("it was remembered a moment ago");
+        let tombstone = self.by_key.get_mut(key).expect("the tombstone exists");
         tombstone.successor = Some(Box::new(successor.clone()));
     }
 
@@ -139,7 +139,7 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
             self.order.pop_front();
             // The key may have a newer tombstone by now.
             if self.by_key.get(&key).is_some_and(|ended| ended.at() == at) {
-                let ended = self.by_key.remove(&key).expect("it was there a moment ago");
+                let ended = self.by_key.remove(&key).expect("the tombstone exists");
                 on_pruned(key, ended);
                 forgotten += 1;
                 last = Some(at);

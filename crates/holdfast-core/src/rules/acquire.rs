@@ -209,7 +209,7 @@ impl LockTable {
 
     /// Removes a waiter that has retried with a zero wait.
     fn stop_waiting(&mut self, name: &LockName, ticket: Ticket) -> Outcome {
-        let record = self.lock_mut(name).expect("the attempt waits for it");
+        let record = self.lock_mut(name).expect("a waiter's lock exists");
         let waiter = record.remove_waiter(ticket).expect("the attempt waits");
         self.end_wait(name, waiter, Cause::WaitTimeout);
         self.grant_next(name);
@@ -269,7 +269,7 @@ impl LockTable {
             .collect();
         for ticket in too_large {
             let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
-            self.end_wait(name, waiter.expect("it was there a moment ago"), Cause::LimitChanged);
+            self.end_wait(name, waiter.expect("the waiter is queued"), Cause::LimitChanged);
         }
         self.grant_next(name);
         Ok(Answer::Done)

@@ -82,7 +82,7 @@ impl LockTable {
                 ticket: self.next_ticket(),
                 key: item.place.key,
                 owner: attempt.owner.clone(),
-                fence: self.next_fence().expect("there are enough of them"),
+                fence: self.next_fence().expect("enough fences are left"),
                 lease: Lease::begin(LeaseRequest::Ttl(attempt.ttl), self.now),
                 requested_ttl: attempt.ttl,
                 granted_at: self.now,
@@ -201,7 +201,7 @@ impl LockTable {
             let ticket = self.indexes.waits.ticket(&place.key)?;
             self.locks.get(&place.lock)?.place_of(ticket)
         };
-        let ahead = places.iter().filter_map(place_of).max().expect("it waits, as it was not granted");
+        let ahead = places.iter().filter_map(place_of).max().expect("the attempt is queued");
         Ok(Answer::Queued { place: ahead as u64 + 1 })
     }
 

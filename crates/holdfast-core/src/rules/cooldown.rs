@@ -50,7 +50,7 @@ impl LockTable {
         self.indexes.cooldown.periods.extend([(until, name.clone())]);
         for ticket in finished {
             let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
-            self.end_wait(name, waiter.expect("it was there a moment ago"), Cause::AlreadyDone);
+            self.end_wait(name, waiter.expect("the waiter is queued"), Cause::AlreadyDone);
         }
     }
 

@@ -1,4 +1,16 @@
-//! Elections: a holder replaces its metadata, or hands the lock over to a chosen waiter.
+//! Leader elections for applications. These are unrelated to Raft's own elections.
+//!
+//! An election is an exclusive lock: the holder is the leader, the waiters are the candidates, and the hold's metadata is
+//! the leader's published value. Campaigning and resigning are an ordinary acquire and release. This module adds the two
+//! operations that a lock lacks. `proclaim` changes the value, but not the fence or the lease. `hand_over` passes the
+//! lock to a chosen candidate, regardless of its position in the queue, if it is eligible (see `candidate`).
+//!
+//! A hand-over ends the old hold and grants the new one, with a higher fence, in a single command. There are never two
+//! leaders, and no other waiter can get the lock in between. All checks must come before the first change, so that a
+//! rejected hand-over leaves the leader in place.
+//!
+//! Both operations can be retried. Proclaiming the current value emits no event. The old hold's tombstone records the
+//! successor, so repeating a hand-over to the same owner succeeds for as long as the tombstone lasts.
 
 use crate::commands::outcome::{Answer, Outcome, Rejection};
 use crate::events::cause::Cause;
@@ -51,7 +63,7 @@ impl LockTable {
         let candidate = self.take_waiter(name, candidate);
         if !planted(Bug::HandOverKeepsOldLeader) {
             let hold = self.lock_mut(name).and_then(|lock| lock.holders.remove(|hold| hold.key == *key));
-            self.end_hold(name, hold.expect("it was there a moment ago"), Cause::HandedOver);
+            self.end_hold(name, hold.expect("the hold exists"), Cause::HandedOver);
             self.tombstones.set_successor(key, to);
         }
         self.grant_from_queue(name, candidate);

@@ -25,7 +25,8 @@ impl LockTable {
         self.next_due().is_some_and(|due| due <= self.now)
     }
 
-    /// Processes deadlines in order. A key or a cooldown goes before a lease of the same time, so that it blocks no grant.
+    /// Processes deadlines in time order. On a tie, keys and cooldowns expire before leases, so that they do not block
+    /// the grant to the next waiter.
     pub(crate) fn end_due(&mut self, at_most: u64) {
         let seq_max = self.counters.seq.saturating_add(at_most);
         // After a cooldown ends, process the next due lock deadline before expiring any key.

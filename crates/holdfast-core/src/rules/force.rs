@@ -48,7 +48,7 @@ impl LockTable {
         let count = tickets.len() as u64;
         for ticket in tickets {
             let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
-            self.end_wait(name, waiter.expect("it was there a moment ago"), Cause::Forced);
+            self.end_wait(name, waiter.expect("the waiter is queued"), Cause::Forced);
         }
         self.grant_next(name);
         self.attribute_events(first, by);

@@ -46,7 +46,7 @@ impl LockTable {
         }
         if left_ms == 0 {
             let hold = self.lock_mut(name).and_then(|lock| lock.holders.remove(|hold| hold.key == *key));
-            self.end_hold(name, hold.expect("it was there a moment ago"), Cause::Released);
+            self.end_hold(name, hold.expect("the hold exists"), Cause::Released);
         } else if is_first {
             self.hold_until_minimum(name, key);
         }
@@ -60,7 +60,7 @@ impl LockTable {
             self.locks.get(name).and_then(|lock| lock.hold(key)).expect("the caller has seen the hold");
         let (former, session, ticket) = (hold.own_deadline(), hold.lease.session(), hold.ticket);
         let ttl = self.span(hold.lease).ttl;
-        let hold = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)).expect("it is there");
+        let hold = self.lock_mut(name).and_then(|lock| lock.hold_mut(key)).expect("the hold exists");
         let options = hold.extras.get_mut().and_then(|extras| extras.options.as_mut());
         let options = options.expect("only a hold with options has a minimum hold");
         options.is_releasing = true;

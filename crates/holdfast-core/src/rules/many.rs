@@ -18,12 +18,12 @@ use crate::values::lock_list::Place;
 impl LockTable {
     /// Builds the result for an attempt that holds all these locks.
     pub(crate) fn granted_many(&self, places: &[Place]) -> Outcome {
-        let hold = |place| self.hold(place).expect("all of them are held");
+        let hold = |place| self.hold(place).expect("the attempt holds all its locks");
         let spans = places.iter().map(|place| self.span_of(hold(place)));
         let with_slots = places.iter().map(hold).filter(|hold| !hold.extras.slots.is_empty());
         Ok(Answer::GrantedMany(ManyGrant {
             fences: places.iter().map(|place| (place.lock.clone(), hold(place).fence)).collect(),
-            ttl: spans.clone().map(|span| span.ttl).min().expect("there is one at least"),
+            ttl: spans.clone().map(|span| span.ttl).min().expect("the attempt has a lock"),
             expires_in_ms: spans.map(|span| span.left_ms(self.now)).min().unwrap_or(0),
             slots: with_slots.map(|hold| (hold.fence, hold.extras.slots.clone())).collect(),
         }))
@@ -48,7 +48,7 @@ impl LockTable {
         }
         for (at, place) in many.places.iter().enumerate() {
             let waiter = self.take_place(place);
-            let fence = self.next_fence().expect("there are enough of them");
+            let fence = self.next_fence().expect("enough fences are left");
             self.grant_waiter(&place.lock, waiter, fence, at == 0);
             self.entry.grant_pending.push_back(place.lock.clone());
         }

@@ -116,7 +116,7 @@ impl LockTable {
     fn unclaim_one(&mut self, lock: &LockName, key: &AttemptKey) {
         let record = self.lock_mut(lock).expect("the caller has seen the hold");
         let mut hold = record.holders.remove(|hold| hold.key == *key).expect("the caller has seen the hold");
-        let Unclaimed { waiting, origins } = hold.take_unclaimed().expect("only such a hold was taken out");
+        let Unclaimed { waiting, origins } = hold.take_unclaimed().expect("the hold is unclaimed");
         for origin in origins.iter() {
             self.cluster.nodes.mark_absent(origin, self.now);
         }

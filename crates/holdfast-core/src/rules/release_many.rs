@@ -106,7 +106,7 @@ impl LockTable {
         for place in &many.places {
             let hold =
                 self.lock_mut(&place.lock).and_then(|lock| lock.holders.remove(|hold| hold.key == place.key));
-            let hold = hold.expect("all of them are held as long as none was claimed");
+            let hold = hold.expect("an unclaimed grant holds all its locks");
             let waiter = hold.to_waiter(waiting, origins.clone());
             self.end_hold(&place.lock, hold, Cause::Unclaimed);
             self.enqueue(&place.lock, waiter);

@@ -162,7 +162,7 @@ impl LockTable {
         let Self { locks, indexes, counters, now, .. } = self;
         let timers = &mut indexes.timers;
         let last_fence = &mut counters.fence;
-        let lock = Arc::make_mut(locks.get_mut(name).expect("it was there a moment ago"));
+        let lock = Arc::make_mut(locks.get_mut(name).expect("the lock exists"));
         for hold in lock.holders.iter_mut() {
             hold.delivered_to = SoleOrigin::NONE;
             if let Some(unclaimed) = hold.unclaimed_mut() {
@@ -188,7 +188,7 @@ impl LockTable {
     fn restart_sessions(&mut self) {
         let ids: Vec<_> = self.sessions.live().keys().copied().collect();
         for id in ids {
-            let span = &mut self.sessions.get_mut(id).expect("it lives").span;
+            let span = &mut self.sessions.get_mut(id).expect("the session exists").span;
             let former = std::mem::replace(span, LeaseSpan::begin(self.now, span.ttl));
             let deadline = span.deadline;
             self.indexes.timers.clear_session(former.deadline, id);
@@ -205,7 +205,7 @@ impl LockTable {
             if self.keys.entries.get(take.key).is_some_and(|entry| entry.may_be_counter()) {
                 continue;
             }
-            self.force_release(&take.lock(), take.fence, by).expect("it holds the lock");
+            self.force_release(&take.lock(), take.fence, by).expect("the hold exists");
             let events = std::mem::take(&mut self.entry.events);
             self.history.extend(&events);
             self.keys.changes.clear();
@@ -217,7 +217,7 @@ impl LockTable {
         let fences = |lock: &Arc<Lock>| lock.holders.iter().map(|hold| hold.fence).collect::<Vec<_>>();
         let holders = self.locks.get(name).map(fences);
         for fence in holders.unwrap_or_default() {
-            self.force_release(name, fence, by).expect("it holds the lock");
+            self.force_release(name, fence, by).expect("the hold exists");
         }
         let events = std::mem::take(&mut self.entry.events);
         self.history.extend(&events);

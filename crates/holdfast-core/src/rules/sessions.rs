@@ -44,7 +44,7 @@ impl LockTable {
     pub(crate) fn renew_session(&mut self, session: &SessionRef) -> Outcome {
         self.check_session(session)?;
         let now = self.now;
-        let span = &mut self.sessions.get_mut(session.id).expect("it was checked").span;
+        let span = &mut self.sessions.get_mut(session.id).expect("the session exists").span;
         let former = std::mem::replace(span, span.renewed(now, None));
         let deadline = span.deadline;
         self.indexes.timers.clear_session(former.deadline, session.id);
@@ -67,20 +67,20 @@ impl LockTable {
 
     /// Ends all waits and holds of a session, and only then grants their locks. Returns the number of holds.
     pub(crate) fn close_session(&mut self, id: SessionId, cause: Cause) -> u64 {
-        let (session, contents) = self.sessions.take(id).expect("only a session that lives is closed");
+        let (session, contents) = self.sessions.take(id).expect("the session to close exists");
         self.indexes.timers.clear_session(session.span.deadline, id);
         self.callers.count(&session.owner, |usage| usage.sessions -= 1);
         let released = contents.holds.len() as u64;
         let mut changed = BTreeSet::new();
         for (ticket, lock) in contents.waits {
             let waiter = self.lock_mut(&lock).and_then(|lock| lock.remove_waiter(ticket));
-            self.end_wait(&lock, waiter.expect("the session waits for it"), cause);
+            self.end_wait(&lock, waiter.expect("the session's waiter exists"), cause);
             changed.insert(lock);
         }
         for (ticket, lock) in contents.holds {
             let is_match = |hold: &Hold| hold.ticket == ticket && hold.lease.session() == Some(id);
             let hold = self.lock_mut(&lock).and_then(|lock| lock.holders.remove(is_match));
-            self.end_hold(&lock, hold.expect("the session holds it"), cause);
+            self.end_hold(&lock, hold.expect("the session's hold exists"), cause);
             changed.insert(lock);
         }
         self.sessions.insert_ended(id, EndedSession { key: session.key, cause, released, at: self.now });
@@ -113,7 +113,7 @@ impl LockTable {
     }
 
     fn session_answer(&mut self, id: SessionId) -> Answer {
-        let session = self.sessions.get(id).expect("the caller has seen it");
+        let session = self.sessions.get(id).expect("the session exists");
         let grant = SessionGrant {
             id,
             owner: session.owner.clone(),

@@ -26,7 +26,7 @@ impl LockTable {
         let semaphores = self.locks.iter().filter(|(_, lock)| lock.extras.limit.is_some());
         let names: Vec<_> = semaphores.map(|(name, _)| name.clone()).collect();
         for name in names.iter().filter(|_| !planted(Bug::ExistingHoldsGetNoSlots)) {
-            let lock = Arc::make_mut(self.locks.get_mut(name).expect("it was there a moment ago"));
+            let lock = Arc::make_mut(self.locks.get_mut(name).expect("the lock exists"));
             for hold in lock.holders.iter_mut() {
                 hold.set_slots(self.indexes.pools.take(name, hold.share.permits()));
             }

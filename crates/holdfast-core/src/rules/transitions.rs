@@ -93,7 +93,7 @@ impl LockTable {
 
     /// Removes a waiter from its queue and from the indexes, without an event.
     pub(crate) fn take_waiter(&mut self, name: &LockName, ticket: Ticket) -> Waiter {
-        let record = self.lock_mut(name).expect("the waiter waits for it");
+        let record = self.lock_mut(name).expect("a waiter's lock exists");
         let waiter = record.remove_waiter(ticket).expect("the waiter was there a moment ago");
         self.unindex_waiter(name, &waiter);
         waiter

@@ -210,7 +210,7 @@ impl LockTable {
     /// Applies the writes atomically. Returns false if any write is rejected.
     fn import(&mut self, steps: &[Step], bytes_max: u64) -> bool {
         let author =
-            Author { owner: Owner::new(IMPORTED_OWNER).expect("it is a valid label"), connection: 0 };
+            Author { owner: Owner::new(IMPORTED_OWNER).expect("a valid owner label"), connection: 0 };
         let proposal = Proposal { conditions: Vec::new(), clock: None, steps: steps.to_vec(), bytes_max };
         self.keys.state.revision += 1;
         let Some(staged) = self.stage(&author, &proposal) else { return false };

@@ -94,7 +94,7 @@ impl LeaseSpan {
 mod tests {
     use super::*;
 
-    /// Nearly every hold has a lease of its own, and pays nothing for the others.
+    /// Nearly every hold has its own lease, so the other variants must not make `Lease` larger.
     #[test]
     fn a_lease_is_no_larger_than_its_own_variant() {
         assert_eq!(size_of::<Lease>(), size_of::<LeaseSpan>());

@@ -42,7 +42,7 @@ mod tests {
         let mut clock = WallClock::default();
         assert_eq!(clock.at(ClusterTime(5)), None);
         clock.record(ClusterTime(1_000), 50_000);
-        clock.record(ClusterTime(2_000), 51_900); // As expected, nearly.
+        clock.record(ClusterTime(2_000), 51_900); // Close to the expected time.
         clock.record(ClusterTime(3_000), 90_000);
         let times = [0, 2_500, 3_000, 4_000].map(|at| clock.at(ClusterTime(at)));
         assert_eq!(times, [Some(49_000), Some(51_500), Some(90_000), Some(91_000)]);

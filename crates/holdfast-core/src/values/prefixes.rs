@@ -205,7 +205,7 @@ mod tests {
 
     const PREFIXES: [&str; 6] = ["", "a", "ab", "aba", "b", "bé"];
 
-    /// Every text of one to three of these characters.
+    /// Every lock name made of one to three of the characters in `parts`.
     fn names() -> BTreeSet<LockName> {
         let parts = ["", "a", "b", "é", "ê", "\u{10ffff}"];
         let texts = (0..216).map(|n| [parts[n % 6], parts[n / 6 % 6], parts[n / 36]].concat());

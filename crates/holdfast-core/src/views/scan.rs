@@ -257,7 +257,8 @@ impl LockScan {
         entries.filter_map(|entry| LockName::new(entry.name).ok()).take(limit).collect()
     }
 
-    /// What the filter's owner holds, up to a fence, and what it waits for. Each list has at most `limit` entries.
+    /// Lists the holds (up to `max_fence`) and the waits of the filter's owner, with at most `limit` entries in each
+    /// list. Holds and waits on locks outside `allowed` are only counted, as `skipped`.
     pub fn attempts(
         &self,
         filter: &Filter,

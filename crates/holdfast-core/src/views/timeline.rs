@@ -15,7 +15,7 @@ use crate::views::scan::LockScan;
 pub const RANKED_MAX: usize = 50;
 const STEPS: usize = 60;
 
-/// Counts by step.
+/// Lock activity counts, divided into 60 time buckets (steps) of equal length.
 #[derive(Clone, Debug)]
 pub struct Timeline {
     /// The current step is the last.

@@ -1,4 +1,4 @@
-//! A client comes back with the token of a grant that it never learnt of.
+//! A client retries with the token of a grant that it never received.
 
 use holdfast_core::{Answer, Rejection};
 

@@ -31,7 +31,7 @@ enum What {
     HandOver { to: String },
 }
 
-/// Something that a person does to a lock.
+/// Builds a client's command for one lock.
 #[derive(Clone, Debug)]
 pub(crate) struct Action {
     lock: String,
@@ -68,7 +68,7 @@ pub(crate) fn proclaim(who: Person, lock: &str, json: &str) -> Action {
     Action::new(who, lock, What::Proclaim { json: json.into() })
 }
 
-/// The holder hands the lock over to one who waits.
+/// The holder hands the lock over to a waiter.
 pub(crate) fn hand_over(who: Person, lock: &str, to: &str) -> Action {
     Action::new(who, lock, What::HandOver { to: to.into() })
 }
@@ -112,7 +112,7 @@ impl Action {
         self
     }
 
-    /// The call whose client hung up, if it is not the last one.
+    /// Selects the call to abandon. The default is the attempt's last call.
     pub(crate) fn call(mut self, origin: Origin) -> Self {
         let What::Abandon { call } = &mut self.what else { panic!("only an abandon names a call") };
         *call = Some(origin);
@@ -184,7 +184,7 @@ impl Action {
         self
     }
 
-    /// Which attempt it is about.
+    /// The key of this action's attempt.
     pub(crate) fn key(&self) -> AttemptKey {
         key_of(&self.lock, &self.token)
     }

@@ -130,7 +130,7 @@ fn opposite_waits_without_holds_are_no_deadlock() {
     }
 }
 
-/// Readers that share a label come after the writer, also beside one of theirs that still reads.
+/// A reader may queue behind a writer even if another reader with the same owner holds the lock.
 #[test]
 fn a_party_may_wait_for_more_of_a_lock_that_it_holds() {
     let mut story = Story::default();
@@ -176,7 +176,7 @@ fn the_attempts_of_a_session_are_one_party() {
     story.grants(0, acquire(BOB, "b"));
     story.queues(0, in_session("b", "anonymous").wait_ms(WAIT_MS));
     assert_eq!(is_deadlock(&mut story, 1, BOB, "a"), ["a", "b"]);
-    // It does not wait for itself.
+    // A session that waits for a lock it already holds does not count as a deadlock.
     story.queues(1, in_session("a", "three").wait_ms(WAIT_MS));
 }
 

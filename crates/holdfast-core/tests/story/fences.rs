@@ -25,7 +25,7 @@ fn fences_increase_by_one_across_all_locks() {
         assert_eq!(story.grants(at_ms, attempt.clone()).fence, Fence(expected));
         match round % 4 {
             0 => story.abandons(at_ms, abandon(ALICE, lock).token(&format!("round {round}"))),
-            // It expires, is forgotten, and the lock has no record any more.
+            // The lease and its tombstone expire, so the table has no record of the lock.
             1 => assert!(!story.tick(at_ms + 150_000).is_empty()),
             2 => story.table = restored(&story.table),
             _ => assert!(
@@ -69,7 +69,7 @@ fn a_hold_keeps_its_fence_through_renewals_and_repeated_acquires() {
         assert_eq!(story.grants(n, acquire(ALICE, "db")).fence, fence);
     }
     assert_eq!(story.releases(4, release(ALICE, "db")), Some(fence));
-    assert_eq!(story.holder("db"), None); // No hidden count of how often it was acquired.
+    assert_eq!(story.holder("db"), None); // Repeated acquires are not counted, so one release is enough.
 }
 
 /// The owner is only a label, so attempts with the same owner still exclude each other.

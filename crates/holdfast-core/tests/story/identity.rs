@@ -30,7 +30,7 @@ fn a_node_id_belongs_to_the_first_data_directory_that_registers_it() {
     assert_eq!(story.table.storage_of(6), None);
 }
 
-/// A data directory is registered at a node's first start; its waiters come and go as those of any other node.
+/// A node registers its data directory at its first start. That does not mark its waiters as present.
 #[test]
 fn registering_a_data_directory_is_no_heartbeat() {
     let mut story = Story::default();

@@ -82,7 +82,7 @@ impl Story {
         assert!(self.proposes(at_ms, &transaction), "not committed");
     }
 
-    /// Commits one change without a look at the key.
+    /// Commits one change without reading the key first.
     #[track_caller]
     pub(crate) fn writes(&mut self, at_ms: u64, node: u64, name: &str, change: Change) {
         self.commits(at_ms, node, |draft| write(draft, name, change).unwrap());

@@ -58,7 +58,7 @@ fn a_repeated_transaction_is_answered_alike_and_has_no_second_effect() {
     let lost = story.drafts(2, take(key("k"), "b", 100));
     assert!(story.proposes(0, &won) && !story.proposes(0, &lost));
     story.table = restored(&story.table);
-    // Their condition holds again.
+    // The key has expired, so the precondition of both transactions is true again.
     assert!(story.proposes(200, &won) && !story.proposes(200, &lost));
     assert_eq!(story.found("k"), Found::Absent);
 }
@@ -74,7 +74,7 @@ fn a_transaction_that_its_node_no_longer_waits_for_is_refused() {
     }
 }
 
-/// Node 2 has lost against node 1, and has reserved the key.
+/// Node 2's transaction has conflicted with node 1's, and has reserved the key.
 fn with_reservation() -> (Story, Transaction) {
     let mut story = Story::at_version_3();
     let slow = Transaction { reserves: true, ..story.drafts(2, update("slow")) };

@@ -1,4 +1,4 @@
-//! One name has one holder, whether it came as a key or as a lock.
+//! Redis keys and locks of the same name exclude each other.
 
 use holdfast_core::keys::{Change, Effect, End, Expiry, Found, Key, Refusal, TimeLeft};
 use holdfast_core::{

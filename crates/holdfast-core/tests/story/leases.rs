@@ -129,7 +129,7 @@ fn the_remaining_lease_is_between_zero_and_the_ttl() {
     let mut story = Story::default();
     story.grants(10_000, acquire(ALICE, "db").ttl_ms(4_000));
     let db = LockName::new("db").unwrap();
-    // Whatever a leader's clock says: behind the table's, at the deadline, far beyond it.
+    // The leader's clock may be behind the table's time, at the deadline, or far beyond it.
     for (now, left) in [(0, 4_000), (10_000, 4_000), (13_999, 1), (14_000, 0), (u64::MAX, 0)] {
         let holder = &story.table.view(&db, ClusterTime(now)).holders[0];
         assert_eq!(holder.expires_in_ms, left);
@@ -171,7 +171,7 @@ fn a_lease_granted_from_the_queue_begins_at_the_grant() {
     assert_eq!(story.tick(41_000).hold_ends_of(BOB).len(), 1);
 }
 
-/// Even if the entry that made the grant came long after the former lease was over.
+/// The TTL counts from the entry that made the grant, even if the previous lease expired long before.
 #[test]
 fn a_late_grant_still_lasts_its_whole_ttl() {
     let mut story = Story::default();
@@ -182,7 +182,7 @@ fn a_late_grant_still_lasts_its_whole_ttl() {
     assert_eq!(story.leap(2_600).hold_ends_of(BOB).len(), 1);
 }
 
-/// Commands of one entry come after its time: a lease that is over cannot take part in them.
+/// An entry expires the leases that are due before it applies its commands.
 #[test]
 fn a_release_in_the_entry_that_ends_the_lease_finds_it_over() {
     let mut story = Story::default();

@@ -18,7 +18,7 @@ fn story() -> Story {
     story
 }
 
-/// Spreads holds of new names evenly over the time from now on.
+/// Advances time to `until_ms`, with `holds` evenly spaced holds of new locks on the way.
 fn pass(story: &mut Story, until_ms: u64, holds: u64) {
     let from_ms = story.table.now().0;
     for number in 0..holds {

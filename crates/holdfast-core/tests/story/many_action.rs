@@ -13,7 +13,7 @@ enum What {
     Release,
 }
 
-/// Something that a person does to many locks.
+/// Builds a client's command for several locks.
 #[derive(Clone, Debug)]
 pub(crate) struct ManyAction {
     who: Person,

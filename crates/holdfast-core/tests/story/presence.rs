@@ -99,7 +99,7 @@ fn a_late_word_of_a_nodes_former_start_counts_for_nothing() {
     story.tick(500);
     assert_eq!(story.leader_does(600, node_heartbeat(2, 1)), Ok(Answer::Done));
     assert_eq!(story.queue("db"), ["carol"]);
-    // It does not cancel the heartbeat of the current boot either.
+    // The stale heartbeat does not cancel the heartbeat of the current boot either.
     story.queues(700, acquire(DAVE, "db").wait_ms(9_000).through(2));
     story.leader_does(800, node_heartbeat(2, 1)).unwrap();
     assert_eq!(story.queue("db"), ["carol", "dave"]);
@@ -186,11 +186,11 @@ fn a_grant_whose_client_hangs_up_before_the_answer_is_free_again_at_once() {
     story.abandons(5, abandon(ALICE, "db"));
     assert_eq!(story.so_far().hold_ends_of(ALICE), [(5, fence, Cause::Abandoned)]);
     assert_eq!(story.so_far().grant_to(BOB).at_ms, 5);
-    // To its client it looks like a release: nobody else can have ended it.
+    // The client's own disconnect ended the hold, so a later release succeeds.
     assert_eq!(story.releases(6, release(ALICE, "db")), Some(fence));
 }
 
-/// A client that repeats its call elsewhere has two of them for a while, and the network may bring the first one in last.
+/// A client that retries at another node briefly has two calls, and the first call may arrive last.
 #[test]
 fn an_attempt_waits_for_as_long_as_any_of_its_calls_does() {
     for last in 0..3 {
@@ -235,7 +235,7 @@ fn a_call_that_its_node_proposes_twice_can_still_give_the_grant_up() {
     assert_eq!(story.holder("db"), None);
 }
 
-/// One of its calls claims the grant, whichever it is; the end of the other one changes nothing.
+/// Either call of the attempt may claim the grant, so abandoning the other call has no effect.
 #[test]
 fn a_grant_from_the_queue_stays_while_one_call_of_its_attempt_is_there() {
     let mut story = bob_and_carol_wait();
@@ -290,7 +290,7 @@ fn an_unclaimed_attempt_resumes_its_place_and_its_wait() {
     story.reconnect(2);
     story.tick(2_000);
     let queue = story.lock("db").queue;
-    assert_eq!((queue[0].owner.as_str(), queue[0].waiting_ms), ("bob", 2_000)); // As if nothing had been.
+    assert_eq!((queue[0].owner.as_str(), queue[0].waiting_ms), ("bob", 2_000)); // Bob keeps his place.
     assert_eq!(story.tick(60_000).wait_ends_of(BOB), [(60_000, Cause::WaitTimeout)]);
 }
 
@@ -373,7 +373,7 @@ fn an_unclaimed_grant_of_an_earlier_boot_does_not_make_the_node_absent() {
     assert_eq!(story.queue("db"), ["dave"]);
 }
 
-/// Its remaining calls are at a dead node.
+/// Bob's only remaining call is at a dead node.
 #[test]
 fn a_waiter_with_only_absent_calls_left_blocks_no_grant() {
     let mut story = Story::default();

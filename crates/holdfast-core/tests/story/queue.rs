@@ -5,7 +5,7 @@ use holdfast_core::{Answer, Cause, Fence, Outcome, QUEUE_LEN_MAX, Rejection};
 use crate::action::{ALICE, Action, BOB, CAROL, DAVE, abandon, acquire, release, renew};
 use crate::story::Story;
 
-/// The n-th of many who wait, through one of three nodes.
+/// The acquire of the n-th waiter, sent through one of three nodes.
 fn waiter(n: u64) -> Action {
     let who = [ALICE, BOB, CAROL][(n % 3) as usize];
     acquire(who, "db").owner(&format!("w{n}")).token(&format!("waiter {n}")).wait_ms(600_000)
@@ -66,7 +66,7 @@ fn grants_follow_the_log_order_despite_repeated_calls() {
     story.grants(0, acquire(DAVE, "db"));
     for n in 0..25 {
         assert_eq!(story.queues(n * 50, waiter(n)), n + 1);
-        // The leader dies in the middle: everybody so far repeats the call, in some other order, through another node.
+        // Simulates a leader failure halfway: all waiters so far retry in reverse order, through node 1 or 2.
         if n == 12 {
             for again in (0..=12).rev() {
                 assert_eq!(story.queues(n * 50, waiter(again).through(again % 2 + 1)), again + 1);

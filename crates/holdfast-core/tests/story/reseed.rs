@@ -1,4 +1,4 @@
-//! A new cluster from the state of another one.
+//! Reseeding: creating a new cluster from the state of an old one.
 
 use std::collections::BTreeMap;
 
@@ -51,13 +51,13 @@ fn fences_jump_at_the_restore_and_again_for_the_elapsed_time() {
     let first_after = |unix_ms: u64| {
         let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
         assert_eq!(reseeded.table.reopens_since(), Some(1_000));
-        // Its place in the batch does not matter.
+        // The position of `Reopen` in the batch does not matter.
         let origin = Origin { node: 1, boot: 1, call: 1 };
         let outcomes =
             reseeded.apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::Reopen { unix_ms }]);
         let Ok(Answer::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
         assert_eq!(reseeded.table.reopens_since(), None);
-        // Later ones change nothing.
+        // A second `Reopen` has no effect.
         reseeded.apply(0, vec![Op::Reopen { unix_ms: unix_ms.saturating_add(10_000) }]);
         assert_eq!(reseeded.table.last_fence(), grant.fence.0);
         grant.fence.0

@@ -1,4 +1,4 @@
-//! The table written out and read back.
+//! Writing and restoring snapshots of the table.
 
 use holdfast_core::{
     ClusterId, ClusterVersion, LockTable, Op, Rejection, SnapshotError, SnapshotReader, StorageId,
@@ -59,7 +59,7 @@ fn rich() -> Story {
     let session = story.keeps(3_100, open_session(DAVE, 20_000)).id;
     story.grants(3_100, acquire(DAVE, "in a session").session(session));
     story.queues(3_100, acquire(DAVE, "db").session(session).wait_ms(50_000));
-    // A delay, a run that was completed, a hold that was given back early, and one in a session that has an end.
+    // A delay, a completed run, a hold released before its minimum hold, and a session's hold with a maximum hold.
     story.grants(3_100, acquire(ALICE, "delayed").ttl_ms(100).delay_ms(9_000));
     story.queues(3_100, acquire(CAROL, "delayed").wait_ms(50_000));
     story.grants(3_100, acquire(ALICE, "done").once_ms(60_000));
@@ -183,7 +183,7 @@ fn endings_that_are_forgotten_take_no_room() {
         story.do_together(n, &[acquire(ALICE, "db").token(&token), release(ALICE, "db").token(&token)]);
     }
     let full = pieces(&story.table).concat().len();
-    // A few entries later: one entry does not drop them all.
+    // Pruning all tombstones takes several entries.
     for _ in 0..3 {
         story.leap(3_000 + TOMBSTONE_TTL_MS);
     }

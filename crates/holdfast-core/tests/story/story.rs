@@ -12,7 +12,7 @@ use crate::action::Action;
 use crate::event_log::EventLog;
 use crate::many_action::ManyAction;
 
-/// How often a living node sends heartbeats for those who wait at it.
+/// How often a live node sends heartbeats for its waiters.
 const HEARTBEAT_EVERY_MS: u64 = 500;
 
 /// Nodes 1 to 3, their leader's clock, and the table.
@@ -95,7 +95,7 @@ impl Story {
         self.entry(at_ms, vec![op]).remove(0)
     }
 
-    /// An acquire that is granted at once.
+    /// Applies an acquire and asserts that it is granted immediately.
     #[track_caller]
     pub(crate) fn grants(&mut self, at_ms: u64, action: Action) -> Grant {
         match self.does(at_ms, &action) {
@@ -104,13 +104,13 @@ impl Story {
         }
     }
 
-    /// A renewal that is accepted.
+    /// Applies a renewal and asserts that it succeeds.
     #[track_caller]
     pub(crate) fn renews(&mut self, at_ms: u64, action: Action) -> Grant {
         self.grants(at_ms, action)
     }
 
-    /// An acquire that is queued: its place, from 1.
+    /// Applies an acquire and asserts that it is queued. Returns its position, counted from 1.
     #[track_caller]
     pub(crate) fn queues(&mut self, at_ms: u64, action: Action) -> u64 {
         match self.does(at_ms, &action) {
@@ -119,7 +119,7 @@ impl Story {
         }
     }
 
-    /// A release that is accepted: the fence of the hold, none for a place in the queue.
+    /// Applies a release and asserts that it succeeds. Returns the hold's fence, or `None` for a waiter.
     #[track_caller]
     pub(crate) fn releases(&mut self, at_ms: u64, action: Action) -> Option<Fence> {
         match self.does(at_ms, &action) {
@@ -128,7 +128,7 @@ impl Story {
         }
     }
 
-    /// A session that is opened or renewed.
+    /// Opens or renews a session, and asserts that this succeeds.
     #[track_caller]
     pub(crate) fn keeps(&mut self, at_ms: u64, op: Op) -> SessionGrant {
         match self.leader_does(at_ms, op) {
@@ -137,7 +137,7 @@ impl Story {
         }
     }
 
-    /// A session as readers see it now, if it lives.
+    /// The current view of a session, if it is still open.
     pub(crate) fn session(&self, id: SessionId) -> Option<SessionDetail> {
         self.table.session(id, ClusterTime(self.now_ms))
     }
@@ -149,7 +149,7 @@ impl Story {
         (names(holds), names(waits))
     }
 
-    /// Anything that is refused.
+    /// Applies a command and asserts that it is rejected.
     #[track_caller]
     pub(crate) fn refuses(&mut self, at_ms: u64, action: Action) -> Rejection {
         match self.does(at_ms, &action) {
@@ -199,7 +199,7 @@ impl Story {
         self.living.insert(node, self.starts[&node]);
     }
 
-    /// The call that the last command was made by.
+    /// The origin of the last call of this action's attempt.
     pub(crate) fn last_call_of(&self, action: &Action) -> Origin {
         self.last_origins[&action.key()]
     }
@@ -209,7 +209,7 @@ impl Story {
         self.table.view(&LockName::new(name).unwrap(), ClusterTime(self.now_ms))
     }
 
-    /// Who holds the lock together, in the order of their grants.
+    /// The owners of the lock's holds, in grant order.
     pub(crate) fn holders(&self, name: &str) -> Vec<String> {
         self.lock(name).holders.iter().map(|holder| holder.owner.to_string()).collect()
     }

@@ -1,4 +1,4 @@
-//! One token, one attempt: every call can be repeated, and nobody else's hold is touched.
+//! A token identifies one attempt: every call can be retried, and never affects another client's hold.
 
 use holdfast_core::{AttemptState, Cause, Rejection, TOMBSTONE_TTL_MS};
 
@@ -49,7 +49,7 @@ fn an_acquire_after_the_hold_has_ended_reports_the_cause() {
         let mut story = Story::default();
         story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
         end(&mut story);
-        // Whether the lock is free or not.
+        // The token is rejected whether or not the lock is free.
         assert_eq!(story.refuses(1_000, acquire(ALICE, "db").ttl_ms(1_000)), rejection);
         assert_eq!(story.refuses(1_000, renew(ALICE, "db")), rejection);
         story.grants(2_000, acquire(BOB, "db"));

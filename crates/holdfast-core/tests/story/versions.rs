@@ -1,4 +1,4 @@
-//! The version that the cluster is at.
+//! The cluster version.
 
 use holdfast_core::{Answer, ClusterVersion, FORCED_REPORTED_MAX, LockName, Op};
 

@@ -150,8 +150,7 @@ mod tests {
 
     #[test]
     fn answers_that_agree_in_pairs_and_not_together_are_found() {
-        // The first read needs the lock to be free after the lease, the second one held under 2 before that, and there
-        // is no moment between.
+        // Two reads show fence 2 as held, so the lock cannot have been free for a read between them.
         let mut story = Story::default();
         story.waits("b", 0..1_200, 100, 5_000).granted(2);
         story.acquires("a", 1..5, 1_000).granted(1);

@@ -41,7 +41,7 @@ fn of_one_attempt<'a, 'b>(lock: &'b Lock<'a>) -> HashMap<&'a str, &'b Attempt<'a
 /// Finds a response before the read that proves the attempt had left the queue.
 fn end_of_wait<'a>(attempt: &Attempt<'a>, read: &Operation) -> Option<&'a Operation> {
     let told = |call: &&Operation| call.completed < read.invoked;
-    // The tombstone also refuses every later call of the attempt.
+    // While the tombstone lasts, the service rejects retries of the attempt, so they cannot queue it again.
     let is_remembered = |call: &&Operation| {
         let is_final = matches!(&call.outcome, Outcome::Refused(refusal) if ends_for_good(refusal.code));
         is_final && read.completed < call.completed.saturating_add(TOMBSTONE_TTL_NS)

@@ -72,7 +72,8 @@ fn inconsistent_releases<'a>(attempt: &Attempt<'a>) -> impl Iterator<Item = &'a 
 fn second_release_refused(attempt: &Attempt<'_>, clock: Clock) -> Option<Violation> {
     let is_success = |call: &&&Operation| matches!(call.outcome, Outcome::Ok(_));
     let first = attempt.releases().iter().filter(is_success).min_by_key(|call| call.completed)?;
-    // The tombstone was created after the last request that showed the hold was sent, or else after the first acquire.
+    // Find a lower bound on the tombstone's creation time: the invocation of the last request that returned a grant, or
+    // of the first acquire if none did.
     let granted = attempt.calls.iter().filter(|call| call.granted().is_some());
     let alive = granted.map(|call| call.invoked).max().or(attempt.asked())?;
     let remembered = alive.saturating_add(clock.memory());

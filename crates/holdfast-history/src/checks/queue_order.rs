@@ -249,8 +249,8 @@ fn were_all_claimed(grant: &Operation, read: &Operation, history: &History) -> b
 fn violation(ahead: &Waiter<'_>, behind: &Operation, grant: &Operation, read: &Operation) -> Violation {
     let what = format!(
         "{} waited ahead of {}, which overtook it and got the lock at {}",
-        ahead.call.request.attempt().expect("an acquire has one"),
-        behind.request.attempt().expect("an acquire has one"),
+        ahead.call.request.attempt().expect("an acquire has an attempt"),
+        behind.request.attempt().expect("an acquire has an attempt"),
         ms(grant.completed)
     );
     Violation::new(Check::QueueOrder, what, &[ahead.call, behind, read, grant])

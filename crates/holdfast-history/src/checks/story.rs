@@ -11,7 +11,7 @@ use crate::request::Request;
 use crate::share::{Mode, Share};
 use crate::verdict::{Check, Verdict};
 
-/// What a reader holds.
+/// The share of a shared (read) lock.
 pub(crate) const SHARED: Share = Share::Shared;
 
 /// A history under construction. Calls default to the lock `db` and the node `n1`.
@@ -34,7 +34,7 @@ pub(crate) struct CallBuilder<'s> {
     node: Arc<str>,
 }
 
-/// A call that was made and has to be answered.
+/// A recorded invocation whose outcome the test has yet to supply.
 pub(crate) struct PendingCall<'s> {
     story: &'s mut Story,
     completed_ms: u64,
@@ -86,7 +86,7 @@ impl Story {
         self.at("db").takes((Mode::Shared, None), attempt, during, ttl_ms, 0)
     }
 
-    /// `taken` of `limit` permits.
+    /// Records an acquire of `taken` out of `limit` permits.
     pub(crate) fn takes(
         &mut self,
         (taken, limit): (u32, u32),

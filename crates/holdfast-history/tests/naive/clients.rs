@@ -1,4 +1,4 @@
-//! Seeded clients of the naive service, with a network that loses and delays, and the history that they write.
+//! Simulates seeded clients of the naive service on a network that drops and delays messages, and records their history.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -40,7 +40,7 @@ struct CurrentAttempt {
     ttl_ms: u64,
     wait_ms: u64,
     mode: Mode,
-    /// How many permits of how many.
+    /// The requested permits and the semaphore's limit.
     permits: Option<(u32, u32)>,
     holds: bool,
     tries: u64,
@@ -77,7 +77,7 @@ struct Run {
     requests: BTreeMap<u64, (usize, Request)>,
     outcomes: BTreeMap<u64, Outcome>,
     entries: Vec<Entry>,
-    /// Of each lock, as the clients know it.
+    /// The semaphore limit of each lock, as last known to the clients.
     limits: BTreeMap<Arc<str>, u32>,
     /// The last fence granted to a client, by lock.
     fences: BTreeMap<Arc<str>, u64>,
@@ -215,7 +215,7 @@ impl Run {
         }
         self.learn(client, &request, &outcome);
         self.entries.push(Entry::Complete(Complete { id: call, at_ns: self.now, outcome }));
-        // Now and then a client is away for longer than its lease.
+        // Occasionally pause a client for longer than its lease.
         let pause = if self.rng.one_in(15) { 3_500 } else { 120 };
         let pause = self.rng.below(pause * MS);
         self.schedule(pause, Event::Step(client));
@@ -292,7 +292,7 @@ impl Run {
         }
     }
 
-    /// Now and then a client names a limit of its own.
+    /// Chooses the permits and the limit to request. The limit occasionally differs from the known one.
     fn permits_of(&mut self, lock: &str) -> (u32, u32) {
         let known = self.limits.get(lock).copied().unwrap_or(FIRST_LIMIT);
         let limit = if self.rng.one_in(12) { self.rng.pick(&[3, 5]) } else { known };

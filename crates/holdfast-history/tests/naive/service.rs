@@ -31,7 +31,7 @@ pub(crate) enum Bug {
     ForgetsHowManyPermits,
 }
 
-/// How much of a lock somebody takes.
+/// The share of a lock that a client requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Share {
     All,
@@ -109,7 +109,7 @@ pub(crate) struct Service {
     fence: u64,
     locks: BTreeMap<String, Lock>,
     endings: BTreeMap<(String, String), Tombstone>,
-    /// Calls that waited and are answered now.
+    /// The outcomes of waiting requests that are ready to be sent.
     pub(crate) answers: Vec<(u64, Outcome)>,
     before: BTreeMap<String, Lock>,
 }
@@ -125,7 +125,7 @@ impl Service {
         self.locks.values().filter_map(Lock::next_due).min()
     }
 
-    /// Ends what is due.
+    /// Processes all deadlines up to `now`.
     pub(crate) fn advance(&mut self, now: u64) {
         let due = self.locks.iter().filter(|(_, lock)| lock.next_due().is_some_and(|due| due <= now));
         let names: Vec<_> = due.map(|(name, _)| name.clone()).collect();
@@ -153,7 +153,7 @@ impl Service {
         self.serve_next(name, now);
     }
 
-    /// Serves all who are next in turn as long as there is room.
+    /// Grants the lock to waiters in queue order, until the next one has to wait.
     fn serve_next(&mut self, name: &str, now: u64) {
         while let Some(waiter) = self.take_next(name) {
             let call = waiter.call;
@@ -194,7 +194,7 @@ impl Service {
         granted
     }
 
-    /// The answer to a call; none if it waits.
+    /// Handles a request. Returns `None` if the request is queued.
     pub(crate) fn answer(&mut self, call: u64, request: &Request, now: u64) -> Option<Outcome> {
         self.advance(now);
         let name = request.lock().to_string();
@@ -376,7 +376,7 @@ impl Service {
     }
 }
 
-/// Up to 900 ms late: as late as the service may be.
+/// The actual lease duration. It includes an expiry delay of up to 900 ms, which the guarantees allow.
 fn lease(bug: Bug, ttl_ms: u64, fence: u64) -> u64 {
     let late_ms = fence * 37 % 900;
     match bug {

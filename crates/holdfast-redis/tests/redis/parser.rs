@@ -1,4 +1,4 @@
-//! Bytes become commands, however they arrive, and never take more than the limits.
+//! The command parser accepts input that is split at any point, and enforces its size limits.
 
 use bytes::{Bytes, BytesMut};
 use holdfast_redis::{COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, ParseError, Parser};

@@ -56,7 +56,7 @@ pub(super) fn put(body: &mut BytesMut, extensions: &Extensions) {
     let mut field = |number: u8, bytes: &[u8]| {
         if !bytes.is_empty() {
             all.put_u8(number);
-            all.put_u16_le(u16::try_from(bytes.len()).expect("each has a limit"));
+            all.put_u16_le(u16::try_from(bytes.len()).expect("extensions are short"));
             all.put_slice(bytes);
         }
     };
@@ -67,7 +67,7 @@ pub(super) fn put(body: &mut BytesMut, extensions: &Extensions) {
     field(BOOTS, &boots.flat_map(pair).collect::<Vec<_>>());
     field(LAST_INDEX, extensions.last_index.map(u64::to_le_bytes).as_ref().map_or(&[][..], |bytes| bytes));
     field(CLUSTER, extensions.cluster.map(u128::to_le_bytes).as_ref().map_or(&[][..], |bytes| bytes));
-    body.put_u16_le(u16::try_from(all.len()).expect("each has a limit"));
+    body.put_u16_le(u16::try_from(all.len()).expect("extensions are short"));
     body.put_slice(&all);
 }
 

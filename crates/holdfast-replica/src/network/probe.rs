@@ -182,7 +182,7 @@ mod tests {
 
     const CLUSTER: u128 = 7;
 
-    /// A listener that reads the opening, gives this answer and hangs up; without one it stays silent.
+    /// A listener that reads the opening, sends `answer` and disconnects. It stays silent if `answer` is `None`.
     async fn listener(answer: Option<Vec<u8>>) -> ProbeTarget {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();

@@ -1,4 +1,14 @@
 //! Forwards a batch of commands to the leader, in one hop.
+//!
+//! Any node accepts writes, but only the leader can append to the log. A follower therefore sends its batch to the leader
+//! in one request, and the leader replies with one result per command, in the same order (`collect`). The follower stops
+//! waiting when it learns of a different leader, so a frozen leader does not use up the commands' deadlines. Commands
+//! without an outcome return to the `driver`, which retries them.
+//!
+//! A command may only count as having had no effect if the request was never sent, or if the leader says so. After a
+//! missing or malformed reply, it may have been applied. The leader also reports an outcome as unknown, so that the
+//! follower retries, in two special cases: the outcome does not fit into the reply, or the leader proposed the command
+//! more than once and the caller needs to know that to interpret the outcome.
 
 use std::time::Duration;
 

@@ -37,7 +37,8 @@ const APPENDS_IN_FLIGHT_MAX: usize = 12;
 /// The maximum total size of those appends. On a slow link, heartbeats queue behind them.
 const BYTES_IN_FLIGHT_MAX: usize = 3 * APPEND_BYTES_MAX;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Long enough for any distance. The TCP user timeout detects broken connections earlier.
+/// The base timeout of an append, long enough for a round trip between distant regions. The TCP user timeout detects
+/// broken connections earlier.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(3);
 /// The slowest supported link. The timeout grows with an append's size at this rate.
 const BYTES_PER_MS_MIN: u64 = 16;

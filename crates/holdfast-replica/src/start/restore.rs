@@ -50,8 +50,8 @@ pub enum RestoredHolds {
 impl RestoredHolds {
     fn as_holds(self) -> Holds {
         let by = || Intervention {
-            by: Owner::new("operator").expect("it is short"),
-            reason: Reason::new("restored without holds").expect("it is short"),
+            by: Owner::new("operator").expect("a valid owner"),
+            reason: Reason::new("restored without holds").expect("a valid reason"),
         };
         match self {
             Self::Kept => Holds::Kept,

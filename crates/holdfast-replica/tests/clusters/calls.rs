@@ -52,7 +52,7 @@ async fn every_node_takes_calls_and_the_queue_spans_nodes() {
 async fn a_waiter_that_reconnects_at_once_keeps_its_place() {
     let machines = Machines::of(3);
     let nodes = machines.start_all().await;
-    // One of them leads. Each attempt has a token of its own.
+    // Covers the leader and both followers. Each attempt has its own token.
     for (node, token) in nodes.iter().zip([10, 20, 30]) {
         let [holder, waiter, next] = [token, token + 1, token + 2];
         grant(node, with_token("db", holder)).await;

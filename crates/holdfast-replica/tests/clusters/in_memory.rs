@@ -151,7 +151,7 @@ thread_local! {
     static MAY_BLOCK: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Panics if async code reads it without [`Disk::offload`].
+/// A disk that panics if async code reads it without [`Disk::offload`].
 struct StrictDisk {
     memory: Arc<MemoryDisk>,
     fsync: watch::Receiver<Duration>,

@@ -159,7 +159,7 @@ async fn an_old_node_that_missed_the_upgrade_stops_with_a_remedy() {
     // Simulates a node that was down during the raise. Safe only because its peers refuse it.
     std::fs::remove_dir_all(&dir).unwrap();
     std::fs::rename(&kept, &dir).unwrap();
-    // The peers forget its later start. Otherwise it would stop as an older copy.
+    // Makes the peers forget node 3's later boot. Otherwise node 3 would stop because its disk was rolled back.
     stop(std::mem::take(&mut nodes)).await;
     for id in [1, 2] {
         std::fs::remove_file(machines.data_dir(id).join("lineage.hf")).unwrap();

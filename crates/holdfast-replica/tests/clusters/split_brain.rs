@@ -11,7 +11,7 @@ use holdfast_replica::start::NodeReplica;
 use crate::locks::{attempt, hold};
 use crate::machines::{Machines, end, eventually, is_ready, stop};
 
-/// Machines whose nodes were each started without the list, and have stopped.
+/// Machines whose nodes each ran as a separate single-node cluster, and are now stopped.
 async fn started_alone(count: u64) -> Machines {
     let mut machines = Machines::of(count);
     let all = machines.members.clone();

@@ -81,7 +81,7 @@ fn replies() -> impl Strategy<Value = Reply> {
     ]
 }
 
-/// The handshake's body; the bytes are all there, so the reading never waits.
+/// Returns the handshake's body. The whole message is in memory, so the read never blocks.
 fn body_of(mut message: &[u8]) -> Option<Vec<u8>> {
     let body = read_handshake(&mut message).now_or_never().expect("a slice is always ready").ok();
     body.filter(|_| message.is_empty())

@@ -20,7 +20,7 @@ async fn a_blocked_bulk_lane_does_not_delay_consensus_calls() {
     let chunk = Bytes::from(vec![0; 2 * 1024 * 1024]);
     let send =
         |_| transport.call(&listening.address, PeerLane::Bulk, CallKind::SnapshotChunk, chunk.clone(), LONG);
-    // One chunk shows that the lane is open; then more than the listener takes and the queue holds.
+    // Sends more chunks than the listener accepts and the queue holds.
     let mut blocked: Vec<_> = (0..30).map(send).collect();
     let asking = async {
         for _ in 0..100 {

@@ -19,7 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-/// Longer than anything here takes, unless it hangs.
+/// A timeout that only a hanging test reaches.
 pub const LONG: Duration = Duration::from_secs(60);
 
 /// The timeout for things that should happen immediately. It is far below [`LONG`], but allows for a busy machine.
@@ -27,7 +27,7 @@ pub const SOON: Duration = Duration::from_secs(10);
 
 pub const CONSENSUS: u8 = 1;
 
-/// A service that is a function.
+/// Wraps a closure as a peer service.
 pub struct Serving<F>(pub F);
 
 impl<F> PeerService for Serving<F>
@@ -50,7 +50,7 @@ pub fn echo() -> Arc<dyn PeerService> {
     serving(|_, _, body| async move { body }.boxed())
 }
 
-/// Takes requests and never answers; each one is reported.
+/// A service that never responds, and a channel with the requests that it receives.
 pub fn silent() -> (Arc<dyn PeerService>, tokio::sync::mpsc::UnboundedReceiver<Bytes>) {
     let (seen, requests) = tokio::sync::mpsc::unbounded_channel();
     let service = serving(move |_, _, body| {
@@ -113,13 +113,13 @@ impl Listening {
         self.address.addr.parse().unwrap()
     }
 
-    /// Stops it gracefully.
+    /// Stops the listener gracefully.
     pub async fn stop(self) {
         drop(self.stop);
         tokio::time::timeout(SOON, self.task).await.unwrap().unwrap();
     }
 
-    /// Aborts it with all its connections.
+    /// Aborts the listener and all its connections.
     pub async fn kill(self) {
         self.task.abort();
         assert!(self.task.await.unwrap_err().is_cancelled());

@@ -77,7 +77,7 @@ async fn nodes_connect_if_each_supports_the_others_cluster_version() {
         (((1, 2), 1), ((1, 1), 1), None),
         (((1, 2), 2), ((1, 2), 2), None),
         (((1, 2), 2), ((2, 3), 2), None),
-        // One has not heard yet that the cluster is upgraded.
+        // One node has not yet learned of the cluster upgrade.
         (((1, 2), 2), ((1, 2), 1), None),
         (((2, 3), 2), ((1, 2), 1), None),
         (((1, 2), 1), ((2, 3), 2), None),
@@ -91,9 +91,9 @@ async fn nodes_connect_if_each_supports_the_others_cluster_version() {
         // The listener is too old.
         (((1, 1), 1), ((1, 2), 2), Some(Version)),
         (((1, 1), 0), ((1, 2), 2), Some(Version)),
-        // One is too new: its binary does not support the cluster's version any more.
+        // The listener is too new: its binary no longer supports the cluster's version.
         (((2, 3), 0), ((1, 2), 1), Some(Version)),
-        // Nothing in common.
+        // The version ranges do not overlap.
         (((1, 1), 0), ((2, 2), 0), Some(Version)),
         (((3, 4), 0), ((1, 2), 0), Some(Version)),
     ] {
@@ -112,7 +112,7 @@ async fn only_an_outdated_node_is_told_to_upgrade() {
     }
     assert!(at_1.outdated.lock().unwrap().is_empty() && at_2.outdated.lock().unwrap().is_empty());
 
-    // The listener detects it by itself.
+    // The listener detects that it is outdated.
     let (_, at_1, at_2) = connect(((1, 1), 1), ((1, 2), 2)).await;
     assert!(at_1.outdated.lock().unwrap()[0].contains("node 1 (0.0.0-test) cannot talk to node 2"));
     assert!(at_2.outdated.lock().unwrap().is_empty());

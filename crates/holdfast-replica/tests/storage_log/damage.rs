@@ -169,7 +169,7 @@ fn an_entry_damaged_while_the_log_is_open_is_noticed_when_it_is_read() {
     assert!(error.to_string().contains(&file), "{error}");
 }
 
-/// The file that has these bytes, and where.
+/// Returns the file that contains these bytes, and their offset.
 fn place_of(disk: &MemoryDisk, bytes: &[u8]) -> (String, usize) {
     let place = |file: String| {
         let content = disk.read_at(&file, 0, usize::MAX).unwrap();

@@ -27,7 +27,7 @@ struct Wake(std::sync::Mutex<std::sync::mpsc::Sender<()>>);
 
 impl std::task::Wake for Wake {
     fn wake(self: Arc<Self>) {
-        // Nobody waits any more once the future is ready.
+        // The receiver is dropped once the future is ready.
         let _ = self.0.lock().unwrap().send(());
     }
 }

@@ -90,7 +90,7 @@ impl Model {
         after
     }
 
-    /// What the log says, in the model's terms. Reads everything, also from disk.
+    /// Reads the whole log, including the entries on disk, into a model.
     pub(crate) fn of(log: &Log) -> Self {
         let entries = log.entries(log.first_index()..u64::MAX, usize::MAX).expect("all entries can be read");
         let model = Self { vote: log.vote(), purged: log.purged(), entries };

@@ -263,7 +263,7 @@ fn backups(
         let what = format_args!("must be between 1s and 8784h, got {ms}ms");
         return Err(ConfigError::new("backup_every", what));
     }
-    let keep = usize::try_from(keep).expect("it is within its limits");
+    let keep = usize::try_from(keep).expect("`keep` was range-checked");
     Ok(Some(BackupPlan { every: Duration::from_millis(ms), dir, keep }))
 }
 

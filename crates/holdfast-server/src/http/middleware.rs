@@ -130,7 +130,7 @@ impl Endpoint {
         let App { service, request_ids, .. } = &*self.app;
         let id = request_ids.given(request.headers()).unwrap_or_else(|| request_ids.make());
         let connection =
-            request.extensions_mut().remove::<Arc<HttpConnection>>().expect("the driver adds it");
+            request.extensions_mut().remove::<Arc<HttpConnection>>().expect("a request has a connection");
         let client = Client {
             protocol: if connection.shared.is_health_port() { Protocol::HealthPort } else { Protocol::Http },
             address: connection.shared.peer,

@@ -275,7 +275,7 @@ mod tests {
         let connection = open(&registry, &mut tasks);
         let request = connection.begin();
         assert_eq!(closed_within(&registry, IDLE_TIMEOUT * 10).await, 0);
-        drop(request); // From now on it is.
+        drop(request); // The connection is idle from now on.
         assert_eq!(closed_within(&registry, IDLE_TIMEOUT - Duration::from_secs(1)).await, 0);
         assert_eq!(closed_within(&registry, HEAD_TIMEOUT).await, 1);
     }

@@ -54,7 +54,7 @@ mod tests {
         assert!(first.is_some() && second.is_some() && calls.begin().is_none());
         drop(first);
         assert!(calls.begin().is_some());
-        calls.set_max(0); // The limit can fall below what there is.
+        calls.set_max(0); // The limit can drop below the number of waiting calls.
         assert!(calls.begin().is_none());
     }
 }

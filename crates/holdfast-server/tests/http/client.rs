@@ -1,4 +1,4 @@
-//! A node to talk to, and a client that sends exactly the bytes it is told to.
+//! A test cluster, and a raw HTTP client that sends exactly the given bytes.
 
 use holdfast_server::{DevCluster, DevOptions, dev_cluster};
 use serde_json::Value;
@@ -11,7 +11,7 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// One node, ready.
+    /// Starts one node and waits until it is ready.
     pub(crate) async fn start() -> Self {
         Self::start_nodes(1).await
     }
@@ -129,7 +129,7 @@ impl Reply {
         serde_json::from_slice(&self.body).unwrap_or_else(|error| panic!("{error}: {self:?}"))
     }
 
-    /// The body of a success.
+    /// Asserts status 200 and returns the JSON body.
     #[track_caller]
     pub(crate) fn ok(&self) -> Value {
         assert_eq!(self.status, 200, "{}", self.text());
@@ -157,7 +157,7 @@ impl Reply {
     }
 }
 
-/// A token that differs from test to test by its last letter.
+/// A test token that ends in `letter`.
 pub(crate) fn token(letter: char) -> String {
     format!("secret-of-a-test-{letter}")
 }

@@ -77,7 +77,7 @@ async fn an_expired_lease_has_its_own_error_code() {
     let service = Service::start().await;
     let body = json!({"token": token('a'), "ttl_ms": 100});
     service.post("/v1/locks/x/acquire", body.clone()).await.ok();
-    // The next in turn is granted the lock when the first lease is over.
+    // The waiter is granted the lock when the first lease expires.
     service.post("/v1/locks/x/acquire", json!({"token": token('b'), "wait_ms": 10_000})).await.ok();
     let token = json!({"token": token('a')});
     service.post("/v1/locks/x/renew", token.clone()).await.problem("lease_expired");

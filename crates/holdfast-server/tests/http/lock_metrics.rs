@@ -35,7 +35,7 @@ async fn a_thousand_lock_names_add_no_series() {
     let name = |n: usize| format!("{}precious-{n}", ["jobs/", "invoices/", ""][n % 3]);
     let names: Vec<_> = (0..1_000).map(name).collect();
     use_locks(&service, &names[..3], 'a').await;
-    service.get("/metrics").await; // Is counted itself.
+    service.get("/metrics").await; // A scrape is itself counted in the metrics.
     let before = series(service.get("/metrics").await.text());
     for names in names.chunks(50) {
         use_locks(&service, names, 'c').await;

@@ -76,7 +76,7 @@ async fn a_ttl_outside_its_limits_changes_no_lease() {
     assert_eq!((&lock["state"], &lock["holders"][0]["ttl_ms"]), (&json!("held"), &json!(30_000)));
     assert!((1..=before).contains(&left_ms().await));
     assert_eq!(service.get("/v1/locks/y").await.ok()["state"], "free");
-    // If it is omitted, the current TTL is kept.
+    // If `ttl_ms` is omitted, the current TTL is kept.
     let renewed = service.post("/v1/locks/x/renew", json!({"token": token('a')})).await.ok();
     assert_eq!(renewed["ttl_ms"], 30_000);
     service.stop().await;
@@ -344,7 +344,7 @@ async fn the_incomplete_bodies_of_one_http2_connection_are_bounded() {
     let requests: FuturesUnordered<_> =
         (0..100).map(|_| post(reqwest::Body::wrap_stream(endless()))).collect();
     let statuses: Vec<_> = requests.map(|response| response.unwrap().status().as_u16()).collect().await;
-    // Those that fit into 4 MiB are kept until their timeout. The others are rejected.
+    // Requests whose bodies fit into the 4 MiB budget time out. The others are rejected.
     assert!(statuses.contains(&503) && statuses.contains(&408), "{statuses:?}");
     assert_eq!(post(large.into()).await.unwrap().status(), 200, "the budget is free again");
     service.stop().await;

@@ -112,7 +112,7 @@ async fn a_name_in_the_query_overrides_the_path_on_every_route() {
                 service.call(&method.to_uppercase(), &target, Some(json!([]))).await
             };
             let reply = call("-").await;
-            // A write gets as far as its body, which is wrong on purpose.
+            // A write passes name validation, and then fails on its deliberately invalid body.
             assert!(
                 reply.json()["name"] == "."
                     || reply.json()["lock"]["name"] == "."

@@ -13,7 +13,7 @@ fn id_of(session: &Value) -> String {
     session["id"].as_str().unwrap().to_owned()
 }
 
-/// `letter` is the session's, whose token differs from that of its attempts.
+/// A request body for a session. `letter` selects the session's token, not the attempt's.
 fn in_session(id: &str, letter: char, more: Value) -> Value {
     let mut body = json!({"session": id, "session_token": token(letter)});
     body.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
@@ -198,7 +198,7 @@ async fn many_locks_refuse_a_session() {
     service.stop().await;
 }
 
-/// Labels do not matter: what a session holds and what it waits for belong together.
+/// Deadlock detection treats a session's holds and waits as one party, whatever their owner labels.
 #[tokio::test]
 async fn a_deadlock_between_sessions_is_refused() {
     let service = Service::start().await;

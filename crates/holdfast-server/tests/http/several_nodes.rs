@@ -35,7 +35,7 @@ async fn every_node_serves_every_call_with_the_same_answers() {
     service.cluster.shutdown().await.unwrap();
 }
 
-/// A node whose two peers are not there.
+/// The configuration of a node whose two peers are unreachable.
 fn lonely(folder: &TempDir) -> ServeConfig {
     let options = ServeOptions {
         node_id: Some(1),
@@ -104,7 +104,7 @@ async fn an_idle_http2_connection_gets_goaway() {
     .await;
 }
 
-/// An `EventSource` gives a stream up for good after 503.
+/// An `EventSource` never reconnects after a 503 response.
 #[tokio::test]
 async fn an_event_source_is_told_to_retry_without_a_leader() {
     with_lonely_node(async |addr| {

@@ -1,4 +1,4 @@
-//! A node that is told to stop.
+//! Graceful shutdown of a node.
 
 use serde_json::json;
 use test_support::{PATIENCE, eventually};
@@ -18,7 +18,7 @@ async fn a_waiter_gets_an_answer_at_shutdown() {
     eventually(PATIENCE, "the client waits", is_queued).await;
     let addr = service.addr().to_owned();
     service.cluster.shutdown().await.unwrap();
-    // The attempt keeps its place for a while: the client can go on with it at another node.
+    // The attempt keeps its place in the queue for a while, so the client can retry at another node.
     Reply::read(&mut stream).await.problem("unknown_outcome");
     assert!(TcpStream::connect(addr).await.is_err());
 }

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 
 use crate::client::{Service, token};
 
-/// Reads until `end` has come.
+/// Reads until the received text contains `end`.
 pub(crate) async fn read_until(stream: &mut TcpStream, end: &str) -> String {
     let mut read = Vec::new();
     while !String::from_utf8_lossy(&read).contains(end) {
@@ -24,7 +24,7 @@ async fn watch(service: &Service, headers: &str) -> TcpStream {
     stream
 }
 
-/// A browser comes back with the id of the last message that had one.
+/// A browser reconnects with the last event id that it received.
 #[tokio::test]
 async fn an_event_stream_resumes_even_before_its_first_event() {
     let service = Service::start().await;

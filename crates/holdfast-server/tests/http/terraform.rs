@@ -49,7 +49,7 @@ async fn a_second_run_sees_the_lock_info_and_locks_after_the_unlock() {
         unlock(&service, Some(&olga)).await.ok();
     }
     lock(&service, PROD, &piet).await.ok();
-    // The first one has lost it by now, and frees nobody else's.
+    // Olga no longer holds the lock, and her unlock does not release Piet's hold.
     unlock(&service, Some(&olga)).await.ok();
     assert_eq!(lock(&service, PROD, &olga).await.status, 409);
     assert_eq!(service.get("/v1/locks/prod").await.ok()["holders"][0]["owner"], "piet@ci");

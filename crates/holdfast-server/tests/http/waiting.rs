@@ -93,8 +93,8 @@ async fn waiters_take_no_thread_each() {
     service.stop().await;
 }
 
-/// The answers on a connection over which one request waits for the lock: `with` is sent along with it, `later` while it
-/// waits. The last of them has to ask for the connection to be closed.
+/// Returns all responses on a connection whose first request waits for the lock. `with` is pipelined with that request,
+/// and `later` is sent while it waits. The last request must ask for the connection to be closed.
 async fn answers_around_a_wait(head: &str, with: &str, later: &str) -> String {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
@@ -111,7 +111,7 @@ async fn answers_around_a_wait(head: &str, with: &str, later: &str) -> String {
     answers
 }
 
-/// Reads until the service closes the connection, which it does long before it would cut an idle one.
+/// Reads until the service closes the connection, which must happen well before the idle timeout.
 async fn all_answers(mut stream: TcpStream) -> String {
     let mut answers = String::new();
     let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_string(&mut answers)).await;

@@ -22,7 +22,7 @@ use super::audit_output::Output;
 /// The limit of the queue, in bytes. Lines of low priority get half of it.
 const QUEUE_BYTES_MAX: usize = 2 << 20;
 /// How many refusals of one address are written per second.
-const REFUSALS_PER_S: NonZeroU32 = NonZeroU32::new(1_000).expect("it is not zero");
+const REFUSALS_PER_S: NonZeroU32 = NonZeroU32::new(1_000).expect("the rate is not zero");
 /// Addresses are hashed to this many buckets, so that unauthenticated clients cannot fill the memory.
 const ADDRESS_BUCKETS: usize = 256;
 /// How many things [`AuditLog::is_new`] remembers.

@@ -243,7 +243,7 @@ mod tests {
 
     const INTERVAL: Duration = Duration::from_secs(300);
 
-    /// Without a document it never answers.
+    /// A fake source of signing keys. A load hangs if there is no document.
     #[derive(Default)]
     struct Source {
         document: Mutex<Option<String>>,

@@ -52,7 +52,7 @@ impl Service {
             let request = Acquisition {
                 token: Some(token_of(&info)?),
                 owner: owner_of(&info)?,
-                ttl: ttl.unwrap_or_else(|| Ttl::from_ms(TTL_MS_DEFAULT).expect("it is within the limits")),
+                ttl: ttl.unwrap_or_else(|| Ttl::from_ms(TTL_MS_DEFAULT).expect("the default TTL is valid")),
                 wait: Wait::NONE,
                 metadata: metadata_of(info)?,
                 session: None,

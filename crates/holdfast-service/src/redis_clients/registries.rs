@@ -74,7 +74,7 @@ struct Table {
     registries: Vec<(Weak<Registry>, Option<Instant>)>,
     /// The attempts, by lock and token. A registry instance has one token, and only one of its threads tries a lock at a time.
     attempts: BTreeMap<LockName, BTreeMap<u64, Attempt>>,
-    /// An upper bound on the number of attempts. A review makes it exact.
+    /// An upper bound on the number of attempts. `review` resets it to the exact count.
     len: usize,
 }
 
@@ -245,7 +245,7 @@ mod tests {
         Key::new(0, b"app:job").unwrap()
     }
 
-    /// Refuses bursts of takes, ten seconds apart.
+    /// Records bursts of rejected Redis lock attempts, ten seconds apart.
     async fn after_bursts(name: &str, bursts: &[usize]) -> (Registries, Arc<Registry>) {
         let registries = Registries::default();
         let registry = registries.subscribed(Registry::new(&owner(), name, None));

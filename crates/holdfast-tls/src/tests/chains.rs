@@ -1,4 +1,4 @@
-//! Chains from another tool's CA: their expiry, and the sentences about their refusal.
+//! Certificate chains from an external CA: their expiry, and the error messages when they are rejected.
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, CustomExtension,

@@ -1,4 +1,4 @@
-//! Revoked certificates stay out: on open connections, over renewals, and over a change of the CA.
+//! Revocation applies to open connections, and persists across renewals and a replacement of the CA.
 
 use super::*;
 use crate::revocation::RevocationList;

@@ -1,4 +1,4 @@
-//! The verdict on histories, real ones among them.
+//! `holdfast check`, including its verdicts on recorded histories.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! The commands that are one call of the API each.
+//! The commands that each make a single API request.
 
 use crate::fake::{Fake, Reply, problem};
 use crate::processes::{agreeing, holdfast, run, stderr};

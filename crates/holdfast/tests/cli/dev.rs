@@ -169,7 +169,7 @@ async fn jobs_that_wait_follow_each_other_without_sleeping_over_a_free_lock() {
         jobs.spawn(async move { run(command).await.status.code().unwrap() });
     }
     assert_eq!(jobs.join_all().await, [0, 0, 0]);
-    // Three times one second, and what processes take to start on a busy machine: no pause of several seconds.
+    // Allows for three one-second commands and process startup on a busy machine, but not for a long stall.
     assert!(began.elapsed() < Duration::from_secs(8), "{:?}", began.elapsed());
 }
 

@@ -23,8 +23,8 @@ fn shell(pty: &mut Pty, fake: &Fake, notes: &Notes, command: &str) -> tokio::pro
     child
 }
 
-/// It runs until somebody writes to its pipe. A shell that starts processes would not do: one that waits for the exec of a
-/// child that is stopped does not stop.
+/// A script that runs until the test writes to its FIFO. It avoids forking while it waits, because a shell that is waiting
+/// for a stopped child to exec cannot itself be stopped.
 const UNTIL_THE_END: &str = "mkfifo @end; echo $$ > @pid; exec cat @end";
 
 #[tokio::test]
@@ -35,7 +35,7 @@ async fn ctrl_z_stops_the_job_as_one_and_fg_resumes_it() {
     for round in 1..=2 {
         pty.write(CTRL_Z);
         until("the command stops", || (state(command) == 'T').then_some(())).await;
-        // Only a shell that has its terminal back carries this out.
+        // The shell only runs this command if it has regained the terminal.
         pty.write(notes.script(&format!("echo {round} > @back{round}\n")).as_bytes());
         assert_eq!(notes.line(&format!("back{round}")).await, round.to_string());
         assert_eq!(state(command), 'T');

@@ -8,7 +8,7 @@ use tokio::process::Command;
 use crate::fake::{Fake, Reply, agree, grant, released};
 use crate::processes::{Notes, holdfast, run, stderr};
 
-/// Grants the first attempt, with fence 7, and lets all others wait. `holder` adds to what is shown of the holder.
+/// Grants the first attempt with fence 7, and lets all others wait. `holder` has extra fields for the holder's JSON.
 async fn held_by_the_first(holder: serde_json::Value) -> Fake {
     let mut attempts = 0;
     Fake::start(move |seen| match (seen.path.as_str(), seen.action.as_str()) {
@@ -32,7 +32,7 @@ async fn held_by_the_first(holder: serde_json::Value) -> Fake {
     .await
 }
 
-/// `outer` as a command line, inside of which `inner` runs.
+/// Builds a command that runs `holdfast` with the arguments `inner` inside `holdfast` with the arguments `outer`.
 fn nested(fake: &Fake, outer: &str, inner: &str) -> Command {
     let mut command = holdfast(&fake.url());
     let script = format!("exec {} {inner}", env!("CARGO_BIN_EXE_holdfast"));

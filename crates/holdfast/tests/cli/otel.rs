@@ -55,7 +55,7 @@ async fn exported(variables: &[(&str, &str)]) -> String {
         );
         stream.write_all(request.as_bytes()).await.unwrap();
         assert!(stream.read_to_end(&mut Vec::new()).await.unwrap() > 0);
-        // A node that stops exports what it has.
+        // A node flushes its pending spans when it shuts down.
         signal(node.id().unwrap(), libc::SIGTERM);
         assert_eq!(status(node).await, 0);
     };

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::fake::{Fake, Reply, agree, grant, problem};
 use crate::processes::{Notes, agreeing, holdfast, lock, run, stderr};
 
-/// A lock that stays held.
+/// A fake server whose lock is always held by another client.
 async fn held() -> Fake {
     let holder = json!({"owner": "ci-7", "fence": 12, "expires_in_ms": 50_000});
     Fake::start(move |seen| match (seen.action.as_str(), seen.wait_ms()) {

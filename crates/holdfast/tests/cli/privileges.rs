@@ -21,7 +21,7 @@ fn lock_with_sudo(fake: &Fake, notes: &Notes, ttl: &str, script: &str) -> Option
     std::fs::copy("/usr/bin/setpriv", &sudo).unwrap();
     std::fs::set_permissions(&sudo, PermissionsExt::from_mode(0o4755)).unwrap();
     std::fs::set_permissions(notes.path(""), PermissionsExt::from_mode(0o777)).unwrap();
-    // Where this user may run it.
+    // Puts the binary where the unprivileged user can execute it.
     let program = notes.path("holdfast");
     let built = env!("CARGO_BIN_EXE_holdfast");
     std::fs::hard_link(built, &program).or_else(|_| std::fs::copy(built, &program).map(|_| ())).unwrap();

@@ -89,7 +89,7 @@ pub(crate) async fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) ->
             return found;
         }
         assert!(Instant::now() < deadline, "in vain: {what}");
-        tokio::time::sleep(Duration::from_millis(5)).await; // Looks again, until a deadline.
+        tokio::time::sleep(Duration::from_millis(5)).await; // The polling interval.
     }
 }
 
@@ -109,7 +109,7 @@ pub(crate) fn signal(pid: u32, number: i32) {
     assert_eq!(unsafe { libc::kill(pid.try_into().unwrap(), number) }, 0);
 }
 
-/// As the kernel shows it: `T` is stopped.
+/// The process state from `/proc`. `T` means stopped.
 pub(crate) fn state(pid: u32) -> char {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit(") ").next().and_then(|rest| rest.chars().next()).unwrap_or('?')

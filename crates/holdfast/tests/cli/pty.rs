@@ -1,4 +1,4 @@
-//! A terminal of its own for a program under test.
+//! A pseudo-terminal for a process under test.
 
 use std::fs::File;
 use std::io::Write;
@@ -30,7 +30,7 @@ impl Pty {
         self.spawn_with_output_elsewhere(&mut command)
     }
 
-    /// Starts a program whose standard input is this terminal, which also controls it.
+    /// Starts a process with this terminal as its standard input and controlling terminal.
     pub(crate) fn spawn_with_output_elsewhere(&mut self, command: &mut Command) -> Child {
         command.stdin(self.inside.try_clone().unwrap());
         let inside = self.inside.as_raw_fd();
@@ -44,7 +44,7 @@ impl Pty {
         command.spawn().unwrap()
     }
 
-    /// Types something.
+    /// Sends keyboard input to the terminal.
     pub(crate) fn write(&mut self, bytes: &[u8]) {
         self.outside.write_all(bytes).unwrap();
     }

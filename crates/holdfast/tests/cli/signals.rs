@@ -70,7 +70,7 @@ async fn a_command_without_handlers_ends_with_128_and_the_signal() {
         let script = notes.script("echo $$ > @pid; exec sleep 300");
         let child = lock(&fake, &[], &script).spawn().unwrap();
         let pid = notes.pid("pid").await;
-        // The shell has become the sleep once its name says so.
+        // The process name changes once the shell has executed `sleep`.
         until("sleep", || {
             std::fs::read_to_string(format!("/proc/{pid}/comm")).ok().filter(|name| name == "sleep\n")
         })

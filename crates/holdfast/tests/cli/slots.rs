@@ -5,7 +5,7 @@ use holdfast_client::Share;
 use crate::dev::Dev;
 use crate::processes::{holdfast, run, stderr};
 
-/// Runs the program as the command of an outer lock with slot 7 would.
+/// Runs `holdfast` as if inside an outer lock that holds slot 7, and returns its standard output.
 async fn stdout(url: &str, arguments: &str, script: Option<&str>) -> String {
     let mut command = holdfast(url);
     command.env("HOLDFAST_SLOT", "7").args(arguments.split(' '));

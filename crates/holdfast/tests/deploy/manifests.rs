@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::tools::{holdfast, repository, succeeds, text};
 
-/// Variables that are the compose file's own.
+/// Variables that only the compose file reads.
 const OF_COMPOSE: [&str; 8] = [
     "HOLDFAST_CERTS_OUT",
     "HOLDFAST_IMAGE",
@@ -16,7 +16,7 @@ const OF_COMPOSE: [&str; 8] = [
     "HOLDFAST_CARGO_PROFILE",
 ];
 
-/// All files that tell how the program is run.
+/// The deployment files that run or configure `holdfast`.
 fn files() -> Vec<String> {
     let mut files = vec!["docker-compose.yml".into(), "Dockerfile".into()];
     for folder in ["deploy/kubernetes", "deploy/systemd"] {
@@ -65,7 +65,7 @@ fn compose_builds_with_the_same_defaults_as_the_dockerfile() {
 #[test]
 fn the_packaged_configuration_file_has_keys_of_a_node_and_nothing_else() {
     let file = text("deploy/holdfast.toml");
-    // What is commented out as an example counts as well.
+    // Commented-out example settings are checked too.
     let all: String = file
         .lines()
         .map(|line| {

@@ -70,18 +70,18 @@ impl NotifyingNode {
         }
     }
 
-    /// Where it serves clients, as its log says.
+    /// Reads the node's client URL from its log.
     fn url(&mut self) -> String {
         let log = BufReader::new(self.process.stderr.take().unwrap());
         let mut lines = log.lines().map(Result::unwrap);
         let line = lines.find(|line| line.contains("serving") && line.contains("url=")).unwrap();
-        // What it logs from now on must not block it.
+        // Drains the log, so that a full pipe cannot block the node.
         std::thread::spawn(move || lines.for_each(drop));
         line.split("http://").nth(1).unwrap().trim_end_matches('"').into()
     }
 
     fn signal(&self, number: i32) {
-        // SAFETY: two numbers; the child has not been waited for, so that its id is its own.
+        // SAFETY: kill takes only integers. The child has not been reaped, so its process id cannot have been reused.
         assert_eq!(unsafe { libc::kill(self.process.id().cast_signed(), number) }, 0);
     }
 }
@@ -112,7 +112,7 @@ fn a_node_notifies_systemd_of_ready_status_watchdog_and_stopping() {
         assert!(livez(&addr).starts_with("HTTP/1.1 200 "));
         let serves = |message: &str| message.contains("STATUS=serving: leader in term ");
         if !serves(&ready) {
-            node.until(serves); // A status is told once, with whatever comes first.
+            node.until(serves); // Each status is sent only once, with the next notification.
         }
         for _ in 0..3 {
             node.until(|message| message == "WATCHDOG=1");

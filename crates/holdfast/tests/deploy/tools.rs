@@ -37,7 +37,7 @@ pub(crate) fn succeeds(command: &mut Command) -> String {
     said
 }
 
-/// All that a program has printed.
+/// A process's standard output followed by its standard error.
 pub(crate) fn said(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }

@@ -38,7 +38,7 @@ fn systemd_takes_the_unit_and_finds_it_confined() {
     assert!(level <= EXPOSURE_MAX, "{said}");
 }
 
-/// A value in seconds: what stands between `key` and the end of the line, with or without an `s` behind it.
+/// Parses the seconds between `key` and the end of its line. The suffix `s` is optional.
 fn seconds(file: &str, key: &str) -> u64 {
     let text = text(file);
     let values: Vec<u64> = text

@@ -244,7 +244,8 @@ mod tests {
 
     #[test]
     fn a_read_that_leaves_out_one_after_another_has_no_moment() {
-        // Until 999 ms the first is there, from 900 ms on the second.
+        // `a` holds a permit until at least 999 ms and `b` from 900 ms at the latest, so the lock is never free in
+        // between.
         let mut story = Story::default();
         story.takes((1, 5), "a", 0..5, 1_000).granted(1);
         story.takes((1, 5), "b", 800..900, 1_000).granted(2);

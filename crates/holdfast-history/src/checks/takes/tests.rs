@@ -1,9 +1,9 @@
-//! Takes beside holds over HTTP, with and without a known fence.
+//! Tests of Redis locks mixed with HTTP holds, with and without a known fence.
 
 use crate::checks::story::Story;
 use crate::verdict::Check;
 
-/// The take `r` of one second. If `is_seen`, a read shows that it has fence 5.
+/// A history in which `r` acquires a Redis lock for one second. If `is_seen`, a read reveals its fence, 5.
 fn taken(is_seen: bool) -> Story {
     let mut story = Story::default();
     story.takes_key("r", 100..105, 1_000).done();

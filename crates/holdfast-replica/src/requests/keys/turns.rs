@@ -76,7 +76,7 @@ impl Queues {
     }
 
     fn move_up(&mut self, ticket: u64) {
-        match self.waiting.remove(&ticket).expect("it was not first in this queue") {
+        match self.waiting.remove(&ticket).expect("the ticket is waiting") {
             (1, ready) => drop(ready.send(())),
             (behind, ready) => drop(self.waiting.insert(ticket, (behind - 1, ready))),
         }

@@ -10,7 +10,7 @@ use crate::storage::disk::MemoryDisk;
 use crate::storage::identity::Identity;
 use crate::storage::node_store::MemoryNodeStore;
 
-/// The log has a thread of its own.
+/// Runs a future to completion on a new runtime.
 fn done<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
 }

@@ -65,7 +65,7 @@ impl BackupHeader {
         let mut bytes = BytesMut::new();
         bytes.put_slice(&MAGIC);
         bytes.put_u32_le(BACKUP_FORMAT);
-        bytes.put_u32_le(u32::try_from(rest.len()).expect("it is short"));
+        bytes.put_u32_le(u32::try_from(rest.len()).expect("the header is short"));
         let crc = crc32c::crc32c_append(crc32c::crc32c(&bytes), &rest);
         bytes.put_u32_le(crc);
         bytes.unsplit(rest);
@@ -198,7 +198,7 @@ fn read_header(source: &mut Source<'_, impl Read>) -> Result<(BackupHeader, u32)
     let rest = source.bytes(rest_len)?;
     let mut head = MAGIC.to_vec();
     head.put_u32_le(version);
-    head.put_u32_le(u32::try_from(rest_len).expect("it is short"));
+    head.put_u32_le(u32::try_from(rest_len).expect("the header is short"));
     if crc32c::crc32c_append(crc32c::crc32c(&head), &rest) != crc {
         return Err(damaged("header checksum mismatch"));
     }
@@ -230,7 +230,7 @@ impl<R: Read> Source<'_, R> {
 mod tests {
     use super::*;
 
-    /// A header, three chunks and a trailer, and where each part begins.
+    /// A backup file with a header, three chunks and a trailer.
     fn file() -> Vec<u8> {
         let header = BackupHeader {
             id: 7,

@@ -54,7 +54,7 @@ impl Handles {
             self.open.remove(0);
         }
         self.open.push((name.to_owned(), file));
-        &mut self.open.last_mut().expect("one was just pushed").1
+        &mut self.open.last_mut().expect("a file was just pushed").1
     }
 }
 

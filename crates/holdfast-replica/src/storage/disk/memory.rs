@@ -333,7 +333,7 @@ impl Inner {
                     names.insert(name, id);
                 }
                 NameChange::Moved { from, to } => {
-                    let id = names.remove(&from).expect("its creation came first");
+                    let id = names.remove(&from).expect("a renamed file exists");
                     names.insert(to, id);
                 }
                 NameChange::Removed(name) => {

@@ -80,7 +80,7 @@ impl Node {
         self.of(name).page(None, usize::MAX).iter().map(|hold| hold.fence.0).collect()
     }
 
-    /// In simulated time.
+    /// The start of the period that a search covers, in simulated milliseconds.
     fn searched_since(&self) -> u64 {
         self.of("never-held").searched_since_ms().unwrap() - BEGUN_MS
     }
@@ -132,11 +132,11 @@ fn a_busy_lock_pushes_out_only_its_own_endings() {
     }
 }
 
-/// The manual's figure, with the real limit.
+/// Checks the retention that the manual states, with the production size limit.
 #[test]
 fn five_new_names_a_second_leave_a_night_beside_a_busy_lock() {
     let mut node = Node::with_limit(BYTES_MAX);
-    node.table = LockTable::bootstrap(ClusterId(1), [], BEGUN_MS); // Its fences have their real size.
+    node.table = LockTable::bootstrap(ClusterId(1), [], BEGUN_MS); // Gives fences a realistic size.
     node.apply(vec![Op::Reopen { unix_ms: BEGUN_MS }, Op::RecordWallClock { unix_ms: BEGUN_MS }]);
     node.hold("nightly", 1);
     let busy = "b".repeat(50);
@@ -230,7 +230,7 @@ fn a_node_does_not_claim_to_have_searched_the_time_that_it_missed() {
 fn a_store_of_an_older_program_is_read_whole_and_keeps_its_format_until_version_5() {
     let mut node = Node::new(ClusterVersion::FOURTH, BYTES_MAX);
     node.hold("old", 5);
-    // That version wrote a block each second, and has trimmed the first one.
+    // Simulates the older version, which wrote one block per second. Its first block has been trimmed.
     let recent = RecentEvents::of(&node.table);
     let blocks = [4, 6, 8].into_iter().flat_map(|seq| blocks_of(recent.ending_at(seq).into_iter()));
     let store = node.history.node_store.clone();

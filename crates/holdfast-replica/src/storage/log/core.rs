@@ -205,7 +205,7 @@ impl Core {
                 offset: u32::try_from(start + at as u64).expect("a segment is far below 4 GiB"),
                 len: u32::try_from(out.len() - at).expect("a record is at most 64 MiB"),
             };
-            self.apply(seq, record, location).expect("it was checked before it was staged");
+            self.apply(seq, record, location).expect("a staged record is valid");
         }
         self.reserve(out.len() as u64, ops);
         self.segments.back_mut().expect("an open log has a segment").len += out.len() as u64;

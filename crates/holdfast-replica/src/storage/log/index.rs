@@ -58,7 +58,7 @@ impl Index {
         if first >= self.next() {
             self.begin_at(first.max(self.first));
         } else if let Some(count) = first.checked_sub(self.first) {
-            self.locations.drain(..usize::try_from(count).expect("less than its length"));
+            self.locations.drain(..usize::try_from(count).expect("the count is below the length"));
             self.first = first;
         }
     }

@@ -113,7 +113,7 @@ mod tests {
 
     const SEAL_OF: u128 = 5;
 
-    /// Records 1 to `count` of `body_len` bytes each; `durable` says what each of them knows to be durable.
+    /// Records 1 to `count` of `body_len` bytes each. `durable` gives the durable sequence number stored in each record.
     fn records(count: u64, body_len: usize, durable: impl Fn(u64) -> u64) -> BytesMut {
         let mut out = BytesMut::new();
         for seq in 1..=count {
@@ -123,7 +123,7 @@ mod tests {
         out
     }
 
-    /// Whether the data reads to its end, or is torn; `None` if it is damaged.
+    /// Returns `Some(true)` if the data is intact, `Some(false)` if its tail is torn, and `None` if it is corrupt.
     fn verdict(data: BytesMut) -> Option<bool> {
         let data = data.freeze();
         let mut scan = Scan { data: &data, framer: Framer::new(SEAL_OF), at: 0, next_seq: 1 };

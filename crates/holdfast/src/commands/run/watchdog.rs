@@ -117,7 +117,7 @@ fn end(group: u64, signal: libc::c_int) {
 mod tests {
     use super::*;
 
-    /// This program may be stopped right after the exec, and then sends no other schedule.
+    /// `holdfast` may be suspended right after the command's exec, before it can send the watchdog another schedule.
     #[test]
     fn the_registration_alone_schedules_sigterm_before_sigkill() {
         let (mut reader, writer) = io::pipe().unwrap();

@@ -59,7 +59,7 @@ enum Summary {
 /// Checks the histories and prints the verdict.
 pub(crate) fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     let histories = args.histories.iter().map(|path| read_file(path)).collect::<Result<Vec<_>, _>>()?;
-    let history = History::merge(histories).expect("clap asks for one at least");
+    let history = History::merge(histories).expect("clap requires at least one file");
     let verdict = check(&history);
     if let Some(path) = args.html.as_ref().filter(|_| !verdict.is_clean()) {
         let written = std::fs::write(path, html_report(&history, &verdict));
@@ -131,7 +131,7 @@ fn as_text(summary: Summary, verdict: &Verdict) -> String {
 }
 
 fn push(text: &mut String, more: std::fmt::Arguments<'_>) {
-    text.write_fmt(more).expect("a string takes everything");
+    text.write_fmt(more).expect("writing to a string cannot fail");
 }
 
 fn counted(counts: &Counts) -> String {

@@ -28,7 +28,7 @@ fn table(cli: Command) -> String {
 /// All options of `serve`, those of every command included, in the order of their definition.
 fn options(mut cli: Command) -> Vec<Arg> {
     cli.build();
-    let serve = cli.find_subcommand("serve").expect("there is such a command");
+    let serve = cli.find_subcommand("serve").expect("the `serve` command exists");
     let has_a_name = |arg: &&Arg| arg.get_long().is_some_and(|name| !matches!(name, "help" | "version"));
     serve.get_arguments().filter(has_a_name).cloned().collect()
 }

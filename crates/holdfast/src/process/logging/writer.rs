@@ -87,7 +87,7 @@ impl Shared {
     fn next(&self) -> Vec<u8> {
         let queue = self.changed.wait_while(self.queue(), |queue| queue.lines.is_empty());
         let mut queue = queue.unwrap_or_else(PoisonError::into_inner);
-        let line = queue.lines.pop_front().expect("there is one");
+        let line = queue.lines.pop_front().expect("the queue is not empty");
         queue.bytes -= line.len();
         queue.is_writing = true;
         line
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_line_behind_a_torn_one_is_a_line_of_its_own() {
-        /// A disk that has room for so many bytes.
+        /// A fake disk with limited space.
         struct Disk(usize, Vec<u8>);
         impl Write for Disk {
             fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {

@@ -73,7 +73,7 @@ fn inspection_returns_the_newer_mark_and_changes_nothing() {
     let mark = folder.path().join("witness.hf");
     let marked = fs::read(&mark).unwrap();
     SledNodeStore::open(folder.path()).unwrap().set_high_water_mark(point(9));
-    fs::write(&mark, marked).unwrap(); // As an older program leaves it.
+    fs::write(&mark, marked).unwrap(); // An older version does not update this file.
     let files =
         || fs::read_dir(folder.path().join("node-store")).unwrap().flatten().filter(|e| e.path().is_file());
     let content =

@@ -118,7 +118,7 @@ impl Replacement {
     fn arguments(&self, id: MoveId) -> Vec<Bytes> {
         let content = self.content.as_ref();
         let receipt =
-            postcard::to_allocvec(&(id, content.map(Content::fingerprint))).expect("it has an encoding");
+            postcard::to_allocvec(&(id, content.map(Content::fingerprint))).expect("the tuple encodes");
         let deadline =
             content.and_then(Content::expires_unix_ms).map(|at| at.to_string()).unwrap_or_default();
         let (name, items) = content.map(creating_command).unwrap_or_default();

@@ -1,4 +1,17 @@
-//! The hand-back: check, pause, write what the cluster has changed to the upstream, and forward again.
+//! The hand-back, which makes the old Redis (the upstream) the active store again.
+//!
+//! After a take-over, the upstream's keys are out of date. Simply forwarding to it again could grant a lock that a client
+//! still holds in the cluster, so the cluster's changes must be written back first.
+//!
+//! The hand-back checks that all responding members reach the same server, and compares the two stores while clients keep
+//! running. A dry run ends here, and so does a hand-back that finds a blocking conflict. Otherwise it pauses commands,
+//! compares again, writes the changes, and resumes forwarding. This part runs in its own task, so it finishes even if the
+//! operator disconnects.
+//!
+//! Forwarding must not resume until every planned write has succeeded. Each write applies only if the upstream's key is
+//! unchanged since it was read. Keys that have changed are planned again, for up to `WRITE_ROUNDS` rounds. If copying
+//! fails, the pause is aborted and the cluster remains the active store. Writes already made stay at the upstream, with
+//! receipts that let the next hand-back tell them from clients' writes (see `Writer`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -65,7 +65,7 @@ impl Import {
             self.parts.push(Part::default());
             self.last_part_bytes = bytes;
         }
-        self.parts.last_mut().expect("there is one now")
+        self.parts.last_mut().expect("there is at least one part")
     }
 }
 

@@ -111,8 +111,8 @@ fn monotonic_ns() -> u64 {
     // SAFETY: `now` is a valid place for the result.
     let result = unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut now) };
     assert_eq!(result, 0, "every system has a monotonic clock");
-    let seconds = u64::try_from(now.tv_sec).expect("it counts from the start of the machine");
-    seconds * 1_000_000_000 + u64::try_from(now.tv_nsec).expect("it is below a second")
+    let seconds = u64::try_from(now.tv_sec).expect("the clock is not negative");
+    seconds * 1_000_000_000 + u64::try_from(now.tv_nsec).expect("nanoseconds are not negative")
 }
 
 /// Names the clock by the boot id, because monotonic times compare only within one boot.

@@ -80,7 +80,7 @@ class CrowdTest {
             }
         }
 
-        /** Shows that this JVM pins and reports it. From Java 24 on, it does neither. */
+        /** Pins a virtual thread, to prove that the JVM reports pinning. Java 24 and later do not pin here. */
         private static synchronized void pinOnPurpose() {
             LockSupport.parkNanos(1_000_000);
         }

@@ -71,7 +71,7 @@ class NameServiceTest {
                 });
                 assertUnreachable(locks);
 
-                // The name gets another address, so the pool for the last known one must end.
+                // When the name resolves to a new address, the client must close the pool for the old address.
                 publish(Balancer.parse(Sandbox.freeAddress()).getHostString());
                 eventually(() -> {
                     assertUnreachable(locks);

@@ -69,7 +69,7 @@ class NetworkTest {
         assertThat(visit("https://other.test:" + port)).contains("certificate was rejected", "other.test");
     }
 
-    /** Gives two names an unused first address, which it returns, and then the live one. */
+    /** Maps two host names to an unused address followed by the live one. Returns the unused address. */
     private InetSocketAddress addNames(String live) {
         String first = Balancer.parse(Sandbox.freeAddress()).getHostString();
         InetSocketAddress second = Balancer.parse(live);

@@ -27,7 +27,7 @@ import org.springframework.context.support.GenericApplicationContext;
 import org.springframework.core.env.Environment;
 import reactor.core.publisher.Mono;
 
-/** The uses of the annotation that could not protect their work. */
+/** Tests that the annotation is rejected where it could not protect the method. */
 class RefusalsTest {
     static class Hidden {
         @Locked("a")

@@ -54,7 +54,7 @@ public final class Nodes implements AutoCloseable {
         eventually(this::moveLeaderToFront);
     }
 
-    /** Returns one node for all tests that do not harm it. */
+    /** Returns a single-node cluster that is shared by all tests that inject no faults. */
     public static synchronized Nodes shared() {
         if (shared == null) {
             shared = new Nodes(1);

@@ -32,7 +32,7 @@ public final class Sandbox implements AutoCloseable {
         Runtime.getRuntime().addShutdownHook(new Thread(this::close));
     }
 
-    /** Returns a port on a loopback address of its own, where no other test takes it meanwhile. */
+    /** Returns a free port on a random loopback address, so that other tests do not take it. */
     public static String freeAddress() {
         String host = "127"
                 + ThreadLocalRandom.current()
