@@ -74,7 +74,7 @@ def main(program: str, profiles: Path) -> None:
 
 
 def per_pair(total: int) -> str:
-    """A program without symbols has no counts of calls."""
+    """Formats a count per acquire/release pair. Call counts are unknown if the binary has no symbols."""
     return f"{total / (LOCKS * ROUNDS):,.0f}" if total else "unknown"
 
 
@@ -119,7 +119,7 @@ def start_node(program: str, file: Path) -> Iterator[Node]:
 
 
 def load_script(node: Node) -> None:
-    """Runs the release once, as soon as the node serves."""
+    """Loads the release script by running it once, as soon as the node is ready."""
     deadline = time.monotonic() + TIMEOUT_S
     while True:
         try:

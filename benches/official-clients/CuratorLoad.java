@@ -27,7 +27,7 @@ public final class CuratorLoad {
         var loops = new ArrayList<FutureTask<List<Long>>>();
         for (int number = 0; number < clients; number++) {
             var address = addresses[number % addresses.length];
-            // Without the tracker the client stays at the given server.
+            // Disabling the ensemble tracker keeps the client connected to the given server.
             var session = CuratorFrameworkFactory.builder()
                     .connectString(address).ensembleTracker(false).retryPolicy(new RetryOneTime(100)).build();
             session.start();

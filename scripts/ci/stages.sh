@@ -29,7 +29,7 @@ side_by_side() {
   wait "${pids[@]}"
 }
 
-# Runs those of the stages that are selected. A failure does not stop the list.
+# Runs the given stages in order, skipping unselected ones. A failure does not stop the later stages.
 in_order() {
   local name
   for name in "$@"; do
@@ -177,7 +177,7 @@ report() {
   fi
 }
 
-# Prints nextest's summary, or the sum of those of cargo's runner.
+# Prints nextest's summary, or the totals of the `cargo test` summaries.
 count_tests() {
   grep -aE '^ +(SLOW|Summary) \[ *[0-9]' "$1" ||
     awk '/^test result: / { passed += $4; failed += $6 } END { printf "%d passed, %d failed\n", passed, failed }' "$1"

@@ -18,7 +18,7 @@ fail() {
   exit 1
 }
 
-# Sets HOLDFAST_BIN, by default to the program that the packages contain.
+# Sets HOLDFAST_BIN, by default to the binary that the release packages contain.
 build_program() {
   if [[ -z ${HOLDFAST_BIN:-} ]]; then
     say 'building holdfast'
@@ -73,7 +73,7 @@ fetch_from_debian() {
   mv "$folder.new" "$folder"
 }
 
-# Prints the upstream version of a PACKAGE that came with another: debian_version FETCHED PACKAGE
+# Prints the upstream version of a PACKAGE that was downloaded with FETCHED: debian_version FETCHED PACKAGE
 debian_version() { sed -n "s/^$2\t\([0-9.]*\).*/\1/p" "$CACHE/$1/versions" | tail -n 1; }
 
 # Installs the newest PACKAGE of conda-forge in CACHE/PACKAGE, unless its PROGRAM is there.

@@ -75,7 +75,7 @@ class Workers(ExitStack):
         self.addresses = addresses
         self.holds: list[Hold] = []
         self.errors: list[Exception] = []
-        # Where each worker has last held the lock.
+        # The address through which each worker last held the lock.
         self.served_at: dict[int, Address] = {}
         self.is_over = threading.Event()
         for worker in range(len(addresses)):

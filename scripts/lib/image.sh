@@ -52,7 +52,7 @@ import_runtime_base() {
   quietly docker import "$ROOTFS" "$tag"
 }
 
-# Lists what cargo has compiled of the program's third-party dependencies. ARTIFACTS has the JSON messages of a `dev` build.
+# Lists the build artifacts of the binary's third-party dependencies. ARTIFACTS has the JSON messages of a `dev` build.
 compiled_dependencies() {
   local artifacts=$1 packages
   # Macros that were built on another system may not load in the image.

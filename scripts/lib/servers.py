@@ -37,7 +37,7 @@ class Address(NamedTuple):
 
 
 def eventually(what: str, attempt: Callable[[], T | None]) -> T:
-    """Returns the first result that is true. A server that does not answer counts as "not yet"."""
+    """Polls `attempt` and returns its first truthy result. Keeps polling if a server does not respond."""
     deadline = time.monotonic() + PATIENCE_S
     while time.monotonic() < deadline:
         with suppress(redis.RedisError):
@@ -48,7 +48,7 @@ def eventually(what: str, attempt: Callable[[], T | None]) -> T:
 
 
 def free_addresses(count: int) -> list[Address]:
-    """The host is a loopback address of its own, so that no outgoing connection takes one of the ports meanwhile."""
+    """Picks free ports on a random loopback address, where outgoing connections will not take them."""
     host = "127." + ".".join(str(random.randint(2, 254)) for _ in range(3))
     with ExitStack() as stack:
         listeners = [stack.enter_context(socket.create_server((host, 0))) for _ in range(count)]
@@ -157,7 +157,7 @@ class HoldfastCluster(Servers):
         self.command = [program, "serve", *flags]
         addresses = free_addresses(12)
         self.http, self.peers, self.ports, self.sentinels = (addresses[first::4] for first in range(4))
-        # Where the other nodes reach each one. A subclass may put relays there.
+        # The advertised peer addresses. A subclass may replace them with relays.
         self.members = self.peers
 
     def start(self) -> None:

@@ -1,4 +1,4 @@
-//! Every command line of `holdfast` that a document shows has a subcommand and options that exist.
+//! Checks that every `holdfast` command in the documentation uses subcommands and options that exist.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,10 +8,10 @@ use holdfast_tests::holdfast;
 
 use crate::root;
 
-/// Words that end a command in a shell, or begin what belongs to another one.
+/// Words that end the arguments of a shell command.
 const ENDS: [&str; 10] = ["--", "|", "||", "&&", ";", "&", "#", ">", "<", "…"];
 
-/// The documents, and what else tells people to run something.
+/// The Markdown and YAML files that may show commands.
 fn documents() -> Vec<PathBuf> {
     let is_document = |path: &PathBuf| path.extension().is_some_and(|it| it == "md" || it == "yml");
     let folders = [
@@ -37,7 +37,7 @@ fn documents() -> Vec<PathBuf> {
     files.filter(|path| path.is_file()).filter(is_document).collect()
 }
 
-/// What stands behind each `holdfast ` that begins a command: in a block of code, or in backticks.
+/// The arguments of each `holdfast` command in a code block or in backticks.
 fn command_lines(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let mut is_code = false;
@@ -45,7 +45,7 @@ fn command_lines(text: &str) -> Vec<String> {
         if line.trim_start().starts_with("```") {
             is_code = !is_code;
         } else if is_code {
-            // Output has no prompt in front of it; a shell's lines may have one.
+            // A command may start with a shell prompt.
             let line = line.trim_start().trim_start_matches("$ ");
             // A second command can follow `--`, as with `kubectl exec`.
             let commands = line.split(" -- ").filter_map(|command| command.strip_prefix("holdfast "));
@@ -58,7 +58,7 @@ fn command_lines(text: &str) -> Vec<String> {
     found
 }
 
-/// What `--help` says, for each subcommand that was asked for.
+/// A cache of each subcommand's `--help` output.
 #[derive(Default)]
 struct Manual(BTreeMap<Vec<String>, Option<String>>);
 
@@ -73,7 +73,7 @@ impl Manual {
         page.as_deref()
     }
 
-    /// What is wrong with the words behind `holdfast`.
+    /// Describes what is wrong with the arguments of a `holdfast` command, if anything.
     fn finding(&mut self, line: &str) -> Option<String> {
         let words: Vec<&str> = line.split_whitespace().take_while(|word| !ENDS.contains(word)).collect();
         let is_name = |word: &&&str| word.chars().all(|c| c.is_ascii_lowercase() || c == '-');

@@ -1,4 +1,4 @@
-//! What the README and the examples promise, run as they are written.
+//! Runs the commands of the README and the examples exactly as written.
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
 mod commands;
@@ -25,7 +25,7 @@ fn text(path: &str) -> String {
     std::fs::read_to_string(root().join(path)).unwrap()
 }
 
-/// The README's block of code that contains a text.
+/// The README code block that contains the given string.
 fn block(language: &str, containing: &str) -> String {
     block_of("README.md", language, containing)
 }
@@ -96,7 +96,7 @@ fn the_curl_calls_of_the_readme_print_what_it_shows() {
     assert_eq!(read["state"], "held");
     assert_eq!(renewed["fence"], acquired["fence"]);
     assert_eq!(released["released"], true);
-    // A second time, with the same token, it is refused as the README says.
+    // A second acquire with the same token is rejected, as the README says.
     let again = stdout(&dev.run(&block("sh", "/acquire")));
     assert!(again.lines().next().unwrap().contains("lease_released"), "{again}");
 }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 /// Fences and tokens have at least this many characters.
 const ID_LEN_MIN: usize = 15;
 
-/// A shell in an empty folder. Variables last from one command to the next.
+/// A shell in an empty directory. Variables persist between commands.
 pub(crate) struct Terminal {
     folder: TempDir,
     endpoint: String,

@@ -31,7 +31,7 @@ pub enum NoAnswer {
 pub type Reply = Result<Answer, NoAnswer>;
 
 impl Answer {
-    /// Whether it is a success.
+    /// Whether the status is 200.
     pub fn is_ok(&self) -> bool {
         self.status == 200
     }
@@ -86,7 +86,7 @@ impl Answer {
         self.body["holders"][0]["fence"].as_u64()
     }
 
-    /// Owners in the queue of a lock, first come first.
+    /// The owners of a lock's waiters, in queue order.
     pub fn queue(&self) -> Vec<String> {
         let waiters = self.body["queue"].as_array().into_iter().flatten();
         waiters.filter_map(|waiter| waiter["owner"].as_str().map(str::to_owned)).collect()

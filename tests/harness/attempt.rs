@@ -7,15 +7,15 @@ use serde_json::{Map, Value, json};
 /// The parameters of an acquire, which stay the same across retries.
 #[derive(Clone, Debug)]
 pub struct Attempt {
-    /// The lock.
+    /// The lock's name.
     pub lock: String,
-    /// Its secret.
+    /// The attempt's secret token.
     pub token: String,
     fields: Map<String, Value>,
 }
 
 impl Attempt {
-    /// An attempt with a token of its own, and the service's defaults otherwise.
+    /// Creates an attempt with a new token and the server's default options.
     pub fn at(lock: impl Into<String>) -> Self {
         Self { lock: lock.into(), token: new_token(), fields: Map::new() }
     }
@@ -98,12 +98,12 @@ impl Attempt {
         self
     }
 
-    /// How long it waits.
+    /// The attempt's maximum wait.
     pub fn wait(&self) -> Duration {
         Duration::from_millis(self.fields.get("wait_ms").and_then(Value::as_u64).unwrap_or(0))
     }
 
-    /// The body of its acquire, in JSON.
+    /// The JSON body of the acquire request.
     pub fn body(&self) -> Value {
         let mut body = self.fields.clone();
         body.insert("token".into(), json!(self.token));

@@ -80,12 +80,12 @@ impl Client {
         self.post(&path_of(&attempt.lock, "/acquire"), &attempt.body(), attempt.wait()).await
     }
 
-    /// Renews what an attempt holds, with the TTL in force.
+    /// Renews the attempt's hold without changing its TTL.
     pub async fn renew(&self, attempt: &Attempt) -> Reply {
         self.on_hold(attempt, "/renew").await
     }
 
-    /// Releases what an attempt holds, or takes it out of the queue.
+    /// Releases the attempt's hold, or removes the attempt from the queue.
     pub async fn release(&self, attempt: &Attempt) -> Reply {
         self.on_hold(attempt, "/release").await
     }

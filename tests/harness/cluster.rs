@@ -20,7 +20,7 @@ pub struct Setup {
     pub nodes: usize,
     /// The nodes' log level.
     pub log_level: String,
-    /// More arguments for each of them.
+    /// Extra command line arguments for every node.
     pub args: Vec<String>,
     /// The nodes' data directories, in order. Any remaining nodes use the cluster's temporary directory.
     pub data_dirs: Vec<PathBuf>,
@@ -31,7 +31,7 @@ pub struct Setup {
 impl Setup {
     /// Configures this many nodes with default settings.
     pub fn nodes(nodes: usize) -> Self {
-        // The consensus library is left out: its chatter would bury what the nodes say about themselves.
+        // Log only errors from openraft, whose verbose output would bury the nodes' own messages.
         let log_level = "info,openraft=error".into();
         Self { nodes, log_level, args: Vec::new(), data_dirs: Vec::new(), has_redis: false }
     }
@@ -120,7 +120,7 @@ impl Cluster {
         self.node(id).client()
     }
 
-    /// A client of all nodes, which begins with the `first`th.
+    /// A client that fails over between all nodes, starting at index `first`.
     pub fn retrying_client(&self, first: usize) -> RetryingClient {
         RetryingClient::new(self.nodes.iter().map(Node::client).collect(), first)
     }
@@ -179,12 +179,12 @@ impl Cluster {
         self.leader_within(ids, PATIENCE).await
     }
 
-    /// The leader, once all nodes agree on it and serve.
+    /// Waits until all nodes are ready and agree on a leader, and returns its id.
     pub async fn leader(&self) -> u64 {
         self.leader_among(&self.ids()).await
     }
 
-    /// The leader, once these nodes agree on one of them and serve, in this time.
+    /// Like `leader_among`, but with the timeout `within`.
     pub async fn leader_within(&self, ids: &[u64], within: Duration) -> u64 {
         eventually(within, &format!("nodes {ids:?} agree on a leader"), async || {
             let mut leaders = Vec::new();
@@ -241,7 +241,7 @@ impl Cluster {
     /// If two nodes have different states at the same index.
     pub async fn equal_digests(&self, ids: &[u64]) -> (u64, String) {
         eventually(PATIENCE, &format!("nodes {ids:?} are equally far"), async || {
-            // All at once, because a digest can take longer than the time between two ticks of the leader.
+            // Query the nodes concurrently, because a digest can take longer than the leader's tick interval.
             let ask = async |id: &u64| self.client(*id).get("/debug/digest").await;
             let mut digests = Vec::new();
             for answer in futures_util::future::join_all(ids.iter().map(ask)).await {

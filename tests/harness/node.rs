@@ -17,7 +17,7 @@ use crate::signal::{self, Signal};
 /// Lines of a node's log that are shown when a test fails.
 const LOG_LINES_SHOWN: usize = 150;
 
-/// One node: its arguments, its folder, and its process while there is one.
+/// A node's arguments and data directory, and its process if it is running.
 #[derive(Debug)]
 pub struct Node {
     id: u64,
@@ -51,7 +51,7 @@ impl Node {
         self
     }
 
-    /// Its Redis port.
+    /// The address of the node's Redis port.
     ///
     /// # Panics
     /// If it has none.
@@ -59,7 +59,7 @@ impl Node {
         self.redis.expect("the node was set up with Redis").0
     }
 
-    /// Its Sentinel port.
+    /// The address of the node's Sentinel port.
     ///
     /// # Panics
     /// If it has none.
@@ -72,17 +72,17 @@ impl Node {
         RedisConnection::open(self.redis_addr()).await
     }
 
-    /// Its id.
+    /// The node's id.
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// Where it listens.
+    /// The node's listen addresses.
     pub fn addresses(&self) -> Addresses {
         self.addresses
     }
 
-    /// Its folder.
+    /// The node's data directory.
     pub fn data_dir(&self) -> &Path {
         &self.data_dir
     }
@@ -92,7 +92,7 @@ impl Node {
         self.client.clone()
     }
 
-    /// The same node and log with another folder and other arguments, not started yet.
+    /// Returns an unstarted node with the same id, addresses and log file, but this data directory and these arguments.
     #[must_use]
     pub fn again(&self, data_dir: PathBuf, args: Vec<String>) -> Self {
         let mut node = Self::new(self.id, self.addresses, data_dir, self.log_file.clone(), args);
@@ -100,13 +100,13 @@ impl Node {
         node
     }
 
-    /// The same node, folder and log at other addresses with other arguments, not started yet.
+    /// Returns an unstarted node with the same id, data directory and log file, but these addresses and arguments.
     #[must_use]
     pub fn moved(&self, addresses: Addresses, args: Vec<String>) -> Self {
         Self::new(self.id, addresses, self.data_dir.clone(), self.log_file.clone(), args)
     }
 
-    /// Its process id.
+    /// The node's process id.
     ///
     /// # Panics
     /// If it does not run.
@@ -114,7 +114,7 @@ impl Node {
         self.child().as_ref().expect("the node runs").id()
     }
 
-    /// Whether there is a process.
+    /// Whether the process has been started and has not exited.
     pub fn is_running(&self) -> bool {
         self.exit_status().is_none() && self.child().is_some()
     }
@@ -135,7 +135,7 @@ impl Node {
         self.spawn(&mut Command::new(program));
     }
 
-    /// Starts it with one more environment variable.
+    /// Starts the node with an extra environment variable.
     ///
     /// # Panics
     /// If it cannot be started, or runs already.
@@ -173,7 +173,7 @@ impl Node {
         }
     }
 
-    /// Sends it a signal.
+    /// Sends a signal to the process.
     ///
     /// # Panics
     /// If it does not run.
@@ -199,7 +199,7 @@ impl Node {
         status
     }
 
-    /// Asks it to stop, and waits until it has.
+    /// Sends SIGTERM and waits for the process to exit.
     pub async fn terminate(&self) -> ExitStatus {
         self.signal(Signal::Term);
         self.exited(PATIENCE).await
@@ -218,7 +218,7 @@ impl Node {
         .await;
     }
 
-    /// Waits until it has opened its data directory, and answers.
+    /// Waits until the node has opened its data directory and responds to requests.
     pub async fn alive(&self, within: Duration) {
         let what = format!("node {} answers", self.id);
         let is_open = async || {
@@ -243,7 +243,7 @@ impl Node {
         .await;
     }
 
-    /// What it has logged, over all its runs.
+    /// The node's log output, across all restarts.
     pub fn log(&self) -> String {
         fs::read(&self.log_file).map_or(String::new(), |bytes| String::from_utf8_lossy(&bytes).into_owned())
     }

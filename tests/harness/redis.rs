@@ -14,7 +14,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 /// One connection.
 pub struct RedisConnection(BufReader<Box<dyn Stream>>);
 
-/// A reply. It equals its short text: `OK`, `7`, `nil`, `-ERR why`, `[a, b]`, `{name, value}` or `>[push]`.
+/// A reply. It compares equal to its text form: `OK`, `7`, `nil`, `-ERR why`, `[a, b]`, `{name, value}` or `>[push]`.
 #[derive(Clone, PartialEq)]
 pub enum RedisReply {
     /// A status, a string or a number.
@@ -60,18 +60,18 @@ impl RedisConnection {
         Self::over(stream)
     }
 
-    /// Speaks over a stream that is open, such as one with TLS.
+    /// Wraps an already open stream, such as a TLS stream.
     pub fn over(stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static) -> Self {
         Self(BufReader::new(Box::new(stream)))
     }
 
-    /// Runs a command whose parts are separated by blanks.
+    /// Runs a command with space-separated arguments.
     pub async fn ask(&mut self, command: &str) -> RedisReply {
         self.send(&[command]).await;
         self.reply().await
     }
 
-    /// Runs a command with any parts.
+    /// Runs a command whose arguments may contain arbitrary bytes.
     pub async fn call(&mut self, parts: &[impl AsRef<[u8]>]) -> RedisReply {
         self.write(&encode(parts)).await;
         self.reply().await
@@ -105,7 +105,7 @@ impl RedisConnection {
         let _ = self.0.shutdown().await;
     }
 
-    /// Sends commands with any parts in one write, and reads nothing.
+    /// Sends commands, given as argument lists, in one write without reading the replies.
     pub async fn send_parts(&mut self, commands: &[Vec<String>]) {
         self.write(&commands.iter().flat_map(|parts| encode(parts)).collect::<Vec<_>>()).await;
     }
@@ -162,7 +162,7 @@ fn encode(parts: &[impl AsRef<[u8]>]) -> Vec<u8> {
 }
 
 impl RedisReply {
-    /// The number.
+    /// Parses the reply as an integer.
     ///
     /// # Panics
     /// If the reply is not a number.
@@ -181,7 +181,7 @@ impl RedisReply {
         parts
     }
 
-    /// Asserts that its short text has these words.
+    /// Asserts that the reply's text form contains `words`.
     #[track_caller]
     pub fn has(&self, words: &str) {
         assert!(self.to_string().contains(words), "expected {words:?} in {self}");

@@ -48,7 +48,7 @@ impl RetryingClient {
         self.retry_until_answered(Ask::Lock(name)).await
     }
 
-    /// Posts something that is safe to repeat, which may wait for `wait`.
+    /// Sends an idempotent `POST` request, which may block for up to `wait`.
     pub async fn post(&self, path: &str, body: &Value, wait: Duration) -> Answer {
         self.retry_until_answered(Ask::Post(path, body, wait)).await
     }
@@ -58,7 +58,7 @@ impl RetryingClient {
         self.retry_until_answered(Ask::Page(path)).await
     }
 
-    /// Everything whose name begins with `prefix`, page by page.
+    /// Lists all locks whose names start with `prefix`, following pagination.
     pub async fn list(&self, prefix: &str) -> Vec<Value> {
         let (mut locks, mut after) = (Vec::new(), String::new());
         loop {
@@ -72,7 +72,7 @@ impl RetryingClient {
         }
     }
 
-    /// Asks node after node until one has an answer.
+    /// Retries the request on successive nodes until the outcome is known.
     async fn retry_until_answered(&self, ask: Ask<'_>) -> Answer {
         let deadline = Instant::now() + ask.wait() + PATIENCE;
         loop {

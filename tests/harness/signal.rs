@@ -1,8 +1,8 @@
-//! Signals to processes of our own.
+//! Sends signals to child processes.
 
 use std::process::Child;
 
-/// What can be sent.
+/// The signals that tests can send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "named as the system names them")]
 pub enum Signal {
@@ -16,7 +16,7 @@ pub enum Signal {
     User2,
 }
 
-/// Sends a signal to a child that has not been waited for, so that its id is still its own.
+/// Sends a signal to a child. The child must not have been reaped, or its pid could have been reused.
 pub(crate) fn send(child: &Child, signal: Signal) {
     let number = match signal {
         Signal::Term => libc::SIGTERM,
@@ -37,7 +37,7 @@ pub(crate) fn send(child: &Child, signal: Signal) {
     }
 }
 
-/// A thread that runs on another processor goes on for a moment after the signal was sent.
+/// Waits until the child has stopped. Threads on other CPUs keep running briefly after SIGSTOP is sent.
 fn wait_until_stopped(child: &Child) {
     // SAFETY: all zeros are a valid `siginfo_t`, and the call writes into this one only. `WNOWAIT` leaves the child to be
     // waited for by its owner.

@@ -8,14 +8,14 @@ from servers import MASTER, HoldfastCluster, RedisWithReplica, Servers, eventual
 
 
 class Machines(Servers):
-    """A machine goes by the address of its Redis port."""
+    """Each machine is identified by the address of its Redis port."""
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
         self.processes = {}
 
     def addresses(self, route, first):
-        """What a client is given. The machine `first` comes first in a list."""
+        """Returns the addresses that a client uses for `route`. A list starts with the machine `first`."""
         index = self.ports.index(first)
         match route:
             case "node":
@@ -50,7 +50,7 @@ class Holdfast(Machines, HoldfastCluster):
     def start_node(self, machine):
         super().start_node(machine)
         index = self.ports.index(machine)
-        # The other nodes reach it through a relay, so that it can be cut off from them alone.
+        # Peers reach the node through a relay, so that a test can cut them off without affecting clients.
         lines = f"listen relay\n bind {self.members[index]}\n retries 0\n server node {self.peers[index]}\n"
         self.processes[machine] = [self.nodes[machine], self.haproxy(f"relay-{index + 1}", lines)]
 
@@ -82,7 +82,7 @@ class Holdfast(Machines, HoldfastCluster):
         eventually("the empty node", lambda: machine.ask("ECHO", "up"))
 
     def lose_quorum(self, machine):
-        """The node answers its clients and hears no leader. It is frozen until the others have elected one."""
+        """Cuts a node off from its peers but not its clients. Freezes it until the peers have elected a leader."""
         _, relay = self.processes[machine]
         relay.kill()
         self.freeze(machine)

@@ -72,7 +72,7 @@ def machines():
 
 @pytest.fixture
 def move():
-    """The test starts it."""
+    """A migration setup, which the test must start itself."""
     if not BINARY:
         pytest.skip("Redis differs here")
     with Move() as move:
@@ -86,7 +86,7 @@ def name():
 
 @pytest.fixture
 def keep():
-    """Closes its argument after the test."""
+    """Provides a function that enters a context manager and exits it after the test."""
     with ExitStack() as stack:
         yield stack.enter_context
 

@@ -46,7 +46,7 @@ class Contender(threading.Thread):
         self.last_error = None
 
     def first_grant(self, since):
-        """When it was granted the lock for a take that began after `since`."""
+        """Returns the time of this client's first grant that was requested after `since`, or None."""
         own = (hold for hold in self.contest.holds if hold.client is self)
         return next((hold.granted_at for hold in own if hold.asked_at > since), None)
 
@@ -102,7 +102,7 @@ def stalled(clients, since, patience_s=PATIENCE_S):
 
 
 def end(contests):
-    """Stops all clients. One in this process that waits for a frozen server ends with that server."""
+    """Stops all clients. An in-process client that is blocked on a frozen server exits when that server does."""
     for contest in contests:
         contest.is_over.set()
     clients = [client for contest in contests for client in contest.clients if client.lock]

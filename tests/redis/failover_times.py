@@ -14,7 +14,7 @@ from locks import Settings
 
 ROUNDS = 3
 PATIENCE_S = 40
-# The first variant of a library stands for all.
+# Measure only the first variant of each library.
 FIRST_VARIANTS = {it.name.split("/")[0]: it for it in reversed(REAL) if "sentinels" in it.routes}
 LIBRARIES = list(reversed(FIRST_VARIANTS.values()))
 

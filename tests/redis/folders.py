@@ -1,4 +1,4 @@
-"""Where the tests are, and what tests/redis/install has made."""
+"""The paths of the tests, and of the files that tests/redis/install creates."""
 
 from pathlib import Path
 

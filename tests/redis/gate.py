@@ -1,4 +1,4 @@
-"""A relay between the nodes and the old Redis. It stops a switch at a chosen step, so that a fault cannot miss that."""
+"""A relay between the nodes and the old Redis. It pauses a migration at a chosen step, so a fault cannot miss it."""
 
 import socket
 import threading
@@ -6,7 +6,7 @@ from contextlib import ExitStack, contextmanager, suppress
 
 from servers import PATIENCE_S, Address
 
-# Words of the scripts with which a switch watches, reads and writes keys.
+# Text fragments that identify the migration's watch, read and write scripts.
 WATCH = b"A collection counts by its length"
 READ = b"until the reply has about"
 WRITE = b"another hand-back has begun"
@@ -41,7 +41,7 @@ class Gate(ExitStack):
 
     @contextmanager
     def stop_at(self, words, *, when=lambda: True, is_delivered=False):
-        """Holds the first request with these words back, or only its reply."""
+        """Blocks the first request that contains `words`, or only its reply if `is_delivered` is set."""
         stop = Stop(lambda request: words in request and PROBE not in request and when(), is_delivered)
         self.stops = [*self.stops, stop]
         try:

@@ -1,4 +1,4 @@
-"""What the tests ask of a lock, whichever library is behind it."""
+"""The common interface through which the tests use every lock library."""
 
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -36,11 +36,11 @@ class Lock(ExitStack):
         return eventually("the lock", self.take)
 
     def abort(self):
-        """Ends another thread's call, if that would outlast the servers."""
+        """Interrupts another thread's call that would keep blocking after the servers stop."""
 
 
 class ClientEnded(Exception):
-    """The client cannot go on, as when it could not connect at its start."""
+    """The client has failed permanently, for example because its first connection failed."""
 
 
 @dataclass
@@ -51,6 +51,6 @@ class Library:
     key: str | None = "{}"
     routes: tuple[str, ...] = ONE_ADDRESS
     renewal: Literal["by call", "automatic", "none"] = "by call"
-    # Otherwise a late release or renewal hits the next holder, as it does in Redis.
+    # If false, a late release or renewal affects the next holder, as it does in Redis.
     checks_token: bool = True
     has_ttl: bool = True

@@ -31,7 +31,7 @@ FENCE = "order:fence"
 
 
 class Lockers:
-    """They lock through the nodes, and write a history for `holdfast check`."""
+    """Clients that lock through the nodes and record a history for `holdfast check`."""
 
     def __init__(self, history, nodes):
         self.history = history
@@ -95,7 +95,7 @@ def outcome_of(error):
 
 
 class Shop:
-    """It keeps orders directly at Redis: in database 0 beside the locks, and in database 1 under their very names."""
+    """An application that stores orders directly in Redis: in database 0, and under the locks' names in database 1."""
 
     KEYS = (*((0, f"order:{number}") for number in range(30)), *((1, name) for name in [*LOCKS, FENCE]))
 
@@ -184,7 +184,7 @@ class Operator(ExitStack):
         self.stops.close()
 
     def complete(self, command):
-        """Repeats the command until it succeeds, and checks that all programs go on."""
+        """Retries the command until it succeeds, and checks that all clients still make progress."""
         if self.first_try:
             self.first_try.result()
         eventually(command, lambda: self.run(command, self.nodes).returncode == 0)

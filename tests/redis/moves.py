@@ -49,7 +49,7 @@ class Move(Holdfast):
             self.start_node(machine)
 
     def client(self, address, **options):
-        """It repeats nothing, so a test sees each error and each closed connection."""
+        """Returns a client without retries, so that a test sees every error and closed connection."""
         options = {"protocol": 2, "retry": None, "socket_timeout": 60, "single_connection_client": True} | options
         return self.enter_context(redis.Redis(*address, **options))
 
@@ -76,7 +76,7 @@ class Move(Holdfast):
         return done.stderr
 
     def refusal(self, *flags):
-        """What a take-over says that changes nothing."""
+        """Asserts that a take-over fails and the nodes still forward to Redis. Returns the error output."""
         done = self.run("redis", "take-over", "--match=lock*", *flags)
         assert done.returncode != 0, done.stdout
         assert self.status()["store"] == "upstream"

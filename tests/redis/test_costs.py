@@ -1,4 +1,4 @@
-"""Redisson's scripts grow with its locks and its waiters. They must pass beside other costly commands."""
+"""Redisson's scripts cost more with more locks and waiters. They must succeed while other costly commands run."""
 
 import re
 import threading
@@ -37,7 +37,7 @@ def test_the_watchdog_renews_many_read_locks_while_others_wait_for_a_frozen_memb
 
 
 def leave_dead_waiters(node, name, count):
-    """Writes what the threads of a dead program leave at a fair lock. Returns the two keys."""
+    """Queues the waiters that a crashed client would leave on a fair lock. Returns the two keys."""
     queue, timeouts = (f"redisson_lock_{kind}:{{{name}}}" for kind in ("queue", "timeout"))
     program = uuid.uuid4()
     for first in range(0, count, 100):

@@ -14,7 +14,7 @@ FAULTS = ("kill", "freeze", "shut_down", "lose_disk", "lose_quorum")
 # An acquire or release whose reply is lost blocks the lock for this long.
 TTL_S = 10
 
-# These clients never leave the node, also at Redis. docs/clients/redis-failover.md says what to use instead.
+# These clients never fail over, even on real Redis. docs/clients/redis-failover.md lists alternatives.
 STAYING = {("freeze", "sentinels"): ["lettuce/plain"]}
 
 
@@ -26,7 +26,7 @@ def scene(fault, route):
 
 
 def libraries_of(fault, route):
-    # A lost answer costs a semaphore without a TTL its permit. portalocker needs all nodes to count its subscribers.
+    # A semaphore without a TTL leaks a permit if a reply is lost. portalocker needs all nodes to count subscribers.
     libraries = [it for it in REAL + REPLAYED if route in it.routes and it.has_ttl]
     return [library for library in libraries if library.name not in STAYING.get((fault, route), ())]
 

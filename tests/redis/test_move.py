@@ -1,4 +1,4 @@
-"""What comes along in a take-over and a hand-back, and what clients see of them."""
+"""Tests which data a take-over and a hand-back migrate, and what clients observe meanwhile."""
 
 import subprocess
 import time

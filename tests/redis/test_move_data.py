@@ -156,7 +156,7 @@ PATTERNS = ["*", "order*", "order:*", "*:lock", "ord*:1", "*:1?", "[o{]*:lock", 
 
 
 def write_at_random(chance, client, name):
-    """Returns what `read` gives afterwards."""
+    """Writes a random value to the key, or deletes it. Returns the expected result of `read`."""
     value = str(chance.choice([chance.randrange(100), chance.random()]))
     kind, command = chance.choice([("none", "DEL"), ("string", "SET"), ("set", "SADD"), ("list", "RPUSH")])
     client.delete(name)

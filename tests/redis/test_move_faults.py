@@ -55,7 +55,7 @@ AS_IN_A_FAILOVER = "Connection|Timeout|Loading|LOADING|the outcome is unknown"
 
 
 def deployed(move, keep):
-    """Three workers of each library begin at the old Redis, and get the address of one node each."""
+    """Starts three workers per library on the old Redis, then points each worker at one node."""
     teams = [keep(Workers(lock, [move.old.address] * 3)) for lock in LOCKS]
     for worker, port in enumerate(move.ports):
         go_on(teams)
@@ -134,7 +134,7 @@ def test_a_pause_ends_by_itself_and_its_frozen_node_overwrites_nothing_later(mov
         move.freeze(move.ports[0])
         eventually("the end of the pause", lambda: move.ports[1].ask("GET", "lock:0"))
         assert not move.does("redis", *command, via=[1, 2])["was_done"]
-        # The stopped write expects the value 0, so only its token keeps it out.
+        # Restore the value 0 that the paused write expects, so that only the token check can reject it.
         move.client(move.ports[1]).mset(dict.fromkeys(counters, 0) | {"lock:0": 2})
     move.signal(move.ports[0], signal.SIGCONT)
     first_try.result()

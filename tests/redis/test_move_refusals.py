@@ -1,4 +1,4 @@
-"""A take-over refuses before it harms, and no flag makes two stores grant."""
+"""An unsafe take-over is rejected, and no flag lets both Redis and Holdfast grant locks."""
 
 import pytest
 import redis

@@ -1,4 +1,4 @@
-"""The old Redis as people run it."""
+"""Migrations from common kinds of Redis deployment."""
 
 import signal
 
@@ -56,7 +56,7 @@ def test_the_nodes_follow_the_sentinels_and_not_a_deposed_master(move, keep):
     assert move.ports[0].ask("SET", "lock:job", "first", "NX")
     eventually("the replicas", lambda: all(port.ask("GET", "lock:job") for port in old.ports))
 
-    # The nodes sleep through the failover, and find the deposed master before any Sentinel answers.
+    # The nodes are frozen during the failover, and reach the deposed master before any Sentinel replies.
     for port in move.ports:
         move.freeze(port)
     old.kill(deposed)

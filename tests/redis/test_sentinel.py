@@ -39,7 +39,7 @@ def test_springs_election_has_one_leader_across_a_failover_and_a_resignation(mac
 
     def elected():
         leaders = [candidate for candidate in candidates if candidate.step("leads")]
-        # The first is asked again, because leadership may have passed on between the two questions.
+        # Query the first leader again, because leadership may have changed between the two queries.
         assert len(leaders) < 2 or not leaders[0].step("leads"), "two candidates lead"
         return leaders[-1] if leaders else None
 

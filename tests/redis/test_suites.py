@@ -1,4 +1,4 @@
-"""Test suites of others, as tests/redis/install has unpacked them."""
+"""Runs the third-party test suites that tests/redis/install unpacks."""
 
 import re
 import shutil

@@ -56,7 +56,7 @@ fn alerts_and_their_documentation_match() {
     files::none(&missing.chain(superfluous).collect::<Vec<_>>(), "alerts and their explanations");
 }
 
-/// What the alert of a check must read: the check's own series, or the measurement behind it.
+/// The series that a check's alert must query: the check's own series, or the underlying metric.
 fn series_of(check: CheckKind) -> String {
     let measurement = match check.subject() {
         "running" | "membership" | "leader" | "recovery" => "holdfast_ready == 0",

@@ -1,4 +1,4 @@
-//! The types of `holdfast-api` are the Rust client's too. `docs/design/compatibility.md` says how they may grow.
+//! The Rust client exposes the types of `holdfast-api`. `docs/design/compatibility.md` says how they may be extended.
 
 use std::path::Path;
 

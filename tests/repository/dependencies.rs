@@ -55,10 +55,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// What only the replica may be built with, as it is written in a manifest; a simulated runtime is no part of it.
+/// The crates that only `holdfast-replica` may depend on directly, as named in a manifest.
 const REPLICA_ONLY: [&str; 5] = ["openraft", "openraft-macros", "openraft-rt", "openraft-rt-tokio", "sled"];
 
-/// The part of a manifest that says what the crate itself is built with.
+/// The crates in a manifest's `[dependencies]` section.
 fn dependencies(manifest: &str) -> Vec<String> {
     let section = manifest.split("\n[").find(|section| section.starts_with("dependencies]"));
     let names = section.into_iter().flat_map(|section| section.lines().skip(1));

@@ -1,11 +1,11 @@
-//! Every guarantee, and every failure of other services, names a test that is there.
+//! Checks that every guarantee, and every listed failure of another service, refers to a test that exists.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use crate::files;
 
-/// Names in backticks that look like those of tests: words with underscores, at least three of them.
+/// Names in backticks that look like test names: at least three words joined by underscores.
 fn tests_named_in(line: &str) -> impl Iterator<Item = &str> {
     let quoted = line.split('`').skip(1).step_by(2);
     quoted.filter(|name| {
@@ -14,19 +14,19 @@ fn tests_named_in(line: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether a test of this name stands in any of our sources.
+/// Returns a predicate for whether any Rust source file defines a test with a given name.
 fn existing() -> impl Fn(&str) -> bool {
     let sources: Vec<_> = files::with_ending(".rs").iter().map(|path| files::text(path)).collect();
     move |name| sources.iter().any(|source| source.contains(&format!("fn {name}(")))
 }
 
-/// The rows of a table, without its head: what stands behind a line that begins so.
+/// The body rows of the Markdown table whose header starts with `head`.
 fn rows<'a>(text: &'a str, head: &'a str) -> impl Iterator<Item = &'a str> {
     let lines = text.lines().skip_while(move |line| !line.starts_with(head));
     lines.skip(2).take_while(|line| line.starts_with('|'))
 }
 
-/// Rows that name no test, and tests that are not there.
+/// Reports rows that list no test, and listed tests that do not exist.
 fn findings<'a>(rows: impl Iterator<Item = &'a str>) -> Vec<String> {
     let exists = existing();
     let mut findings = Vec::new();

@@ -116,7 +116,7 @@ fn use_tree(rest: &mut &[&str], mut path: ModulePath) -> Vec<(String, ModulePath
     }
 }
 
-/// The file that defines what `path` names. None for the root, which only re-exports other crates then.
+/// The file that defines the item at `path`. `None` if it resolves to the crate root, as re-exports of other crates do.
 fn file_of(modules: &BTreeMap<ModulePath, Module>, path: &[String]) -> Option<ModulePath> {
     let len = (0..=path.len()).rfind(|len| modules.contains_key(&path[..*len])).unwrap();
     match path.get(len).and_then(|item| modules[&path[..len]].aliases.get(item)) {

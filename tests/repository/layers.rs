@@ -1,4 +1,4 @@
-//! Inside a crate, folders import downwards only.
+//! Checks the layering within crates: a module must not import from a higher layer.
 
 use std::collections::BTreeSet;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::files;
 
 const SCRIPT_FOLDERS: [&str; 6] = ["benches", "clients", "deploy", "examples", "scripts", "tests"];
-/// The hosts of the public registries, and the ways in which a file names any other.
+/// The hosts of the public registries, and the settings that select any other registry.
 const SIGNS: [&str; 13] = [
     "anaconda.org",
     "deb.debian.org",

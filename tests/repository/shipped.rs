@@ -1,4 +1,4 @@
-//! What goes into the program and the Rust client that users build.
+//! Checks which crates and features are built into the `holdfast` binary and the Rust client.
 
 use std::collections::BTreeSet;
 use std::path::Path;

@@ -13,7 +13,7 @@ const MAY_SLEEP: [&str; 9] = [
     "crates/holdfast/tests/cli/processes.rs",
     "crates/holdfast-replica/tests/clusters/machines.rs",
     "crates/holdfast-replica/src/start/compatibility_tests.rs",
-    // This one plays a slow server.
+    // This helper simulates a slow server.
     "crates/holdfast-client/tests/client/fake.rs",
     // These have no real clock.
     "crates/holdfast-replica/tests/clusters/in_memory.rs",

@@ -1,4 +1,4 @@
-//! The tour quotes the code as it is, and names tests that exist.
+//! Checks that the tour's quotations match the code, and that the tests it mentions exist.
 //!
 //! A `rust` or `diff` block belongs to the source file that was linked last before it.
 

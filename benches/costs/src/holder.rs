@@ -1,4 +1,4 @@
-//! The ways to hold locks and to renew them.
+//! The kinds of lock holder, and how each acquires and renews.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::scene::run_all;
 
 pub(crate) const TTL_MS: u64 = 3_000;
-/// Enough to make a renewal a heavy command.
+/// Enough keys for the node to classify a renewal as a heavy command.
 const MANY_KEYS: usize = 300;
 const RENEW: &str = "for _, key in ipairs(KEYS) do
     if redis.call('get', key) ~= 't' then return 0 end
@@ -31,7 +31,7 @@ pub(crate) enum Kind {
     Transaction,
 }
 
-/// A connection, and its renewal.
+/// A holder's connection and the request that renews its locks.
 pub(crate) enum Holder {
     Http { client: Box<Client>, path: String, body: Value },
     Script(RedisConnection, Vec<String>),
@@ -84,7 +84,7 @@ impl Holder {
         Self::Transaction(take(redis, &keys).await, commands.collect())
     }
 
-    /// Whether it still holds everything.
+    /// Renews the locks, and returns whether all of them are still held.
     pub(crate) async fn renew(&mut self) -> bool {
         match self {
             Self::Http { client, path, body } => {

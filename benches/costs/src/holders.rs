@@ -27,12 +27,12 @@ pub(crate) struct Holders {
 pub(crate) struct Renewals {
     /// Sorted latencies, measured from when each renewal was due.
     pub(crate) latencies: Vec<Duration>,
-    /// The holders with a failed renewal.
+    /// The number of holders that had a failed renewal.
     pub(crate) failed: usize,
 }
 
 impl Holders {
-    /// Returns once all hold their locks.
+    /// Starts the holders, and waits until all of them have acquired their locks.
     pub(crate) async fn start(nodes: &[Ports]) -> Self {
         let nodes: Vec<_> = nodes.iter().map(|node| (node.http.url().to_owned(), node.redis)).collect();
         let is_stopped = Arc::new(AtomicBool::new(false));

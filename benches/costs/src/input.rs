@@ -1,4 +1,4 @@
-//! What one caller sends.
+//! The requests that make up one benchmark input.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,10 +19,10 @@ pub(crate) struct Input {
 }
 
 pub(crate) enum Request {
-    /// Commands whose parts are separated by blanks, in one write.
+    /// Redis commands with space-separated arguments, sent in one write.
     Redis(Vec<String>),
     Get(String),
-    /// An acquire with this body at a path below this one, and its release.
+    /// Posts this body to `PATH/acquire`, then releases with the same token.
     AcquireAndRelease(String, Value),
 }
 
@@ -47,7 +47,7 @@ impl Request {
     }
 }
 
-/// An `EVAL` without keys. Tabs take the place of the script's blanks, so that it stays one part.
+/// Builds an `EVAL` without keys. Spaces in the script become tabs, so that it stays one argument.
 pub(crate) fn eval(script: &str) -> String {
     format!("EVAL {} 0", script.replace(' ', "\t"))
 }

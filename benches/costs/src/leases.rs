@@ -1,4 +1,4 @@
-//! Measures the renewals of [holders](crate::holders) beside each costly load, which goes to the leader.
+//! Measures the renewal latency of [holders](crate::holders) while each expensive load runs against the leader.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Checks that no input within the limits costs another caller its lease.
+//! Checks that no input within the limits makes another client lose its lease.
 
 #![allow(clippy::print_stdout, reason = "the tables are the program's output")]
 

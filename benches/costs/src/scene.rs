@@ -13,7 +13,7 @@ use crate::input::Ports;
 const DAY_MS: u64 = 86_400_000;
 /// The number of locks, of keys with long names, and of the holders of `shared`.
 const MANY: usize = 2_048;
-/// Each collection, with the commands that count and fill it, and the arguments of an element.
+/// Each collection's key, its length and insert commands, and the number of arguments per element.
 const COLLECTIONS: [(&str, &str, &str, usize); 4] = [
     ("list", "LLEN", "RPUSH", 1),
     ("set", "SCARD", "SADD", 1),
@@ -25,12 +25,12 @@ pub(crate) fn long_name(prefix: &str, number: usize) -> String {
     format!("{prefix}/{number}/{}", "a".repeat(480))
 }
 
-/// It nearly matches a long name at every position.
+/// Returns a pattern that is slow because it almost matches a long name at every position.
 pub(crate) fn slow_pattern(number: usize) -> String {
     format!("*{}b{number}", "a".repeat(240 + number))
 }
 
-/// Returns the subscriber of the patterns, which must stay open.
+/// Builds the initial state. Returns the connection that subscribes to the patterns, which must stay open.
 pub(crate) async fn build(node: &Ports) -> RedisConnection {
     let share = async |_| {
         let attempt = Attempt::at("shared")

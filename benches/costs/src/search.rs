@@ -16,14 +16,14 @@ use crate::{generator, scene};
 #[global_allocator]
 static ALLOCATOR: Cap<PeakAlloc> = Cap::new(PeakAlloc, usize::MAX);
 
-/// The cost of one input, with that of its client and of the node's housekeeping meanwhile.
+/// The cost of one input. It includes the client's work and the node's background work during that time.
 pub(crate) struct Cost {
     pub(crate) seed: u64,
-    /// All allocations together. It grows with everything that is copied.
+    /// The total size of all allocations, which approximates how much data is copied.
     work_mib: usize,
-    /// The most additional memory at one time.
+    /// The peak of additional memory.
     memory_mib: usize,
-    /// It shows loops that allocate nothing.
+    /// The elapsed time, which reveals loops that do not allocate.
     time_ms: usize,
 }
 

@@ -29,7 +29,7 @@ struct Total {
     cpu_us: f64,
 }
 
-/// Returns a Markdown table with the new build's figures over those of the old one.
+/// Returns a Markdown table with the ratios of the new build's results to the old build's.
 pub(crate) async fn compare(args: &CompareArgs) -> Result<String, RunError> {
     let spread = if args.rounds >= 6 { "95 % interval" } else { "range" };
     let mut table = format!(

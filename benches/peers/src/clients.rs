@@ -1,4 +1,4 @@
-//! Connects each system with its client.
+//! Selects and connects the right client for each system.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -127,7 +127,7 @@ pub(crate) async fn redis_ports(
     select_nodes(&cluster.redis_urls, placement, async |url| Ok(url == of_leader)).await
 }
 
-/// The first node that says that it leads.
+/// Returns the index of the first node that reports being the leader.
 pub(crate) async fn leader(cluster: &Cluster) -> Result<usize, TargetError> {
     for (at, url) in cluster.urls.iter().enumerate() {
         let leads = match cluster.system {

@@ -28,11 +28,11 @@ const GRANT_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_LINES_SHOWN: usize = 10;
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A system that runs. Dropping it kills its processes and removes its data.
+/// A running system. Dropping it kills its processes and removes its data.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) system: System,
-    /// It lives as long as the cluster, so that its JVM stays warm.
+    /// The load generator lives as long as the cluster, so that its JVM stays warm.
     pub(crate) official_client: Option<OfficialClient>,
     /// The variants that have had their JVM warm-up.
     pub(crate) warmed_up: BTreeSet<Variant>,

@@ -1,4 +1,4 @@
-//! Why a system does not start, or a measurement fails.
+//! Errors from starting a system or running a measurement.
 
 use holdfast_bench::TargetError;
 
@@ -7,7 +7,7 @@ use crate::system::System;
 /// Why a measurement failed. It is only ever reported.
 pub(crate) type RunError = Box<dyn std::error::Error>;
 
-/// Why a system does not run.
+/// Why a system failed to start.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum StartError {
     #[error("cannot {0}: {1}")]
@@ -19,7 +19,7 @@ pub(crate) enum StartError {
 }
 
 impl StartError {
-    /// For `map_err`: `what` was tried.
+    /// Returns a `map_err` adapter that records `what` as the failed operation.
     pub(crate) fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let what = what.into();
         |error| Self::Io(what, error)

@@ -24,7 +24,7 @@ use crate::zookeeper::{Ensemble, ZookeeperNode};
 const HOLDERS: usize = 10;
 const ROUND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Applies each fault to the leader once a round, and records each result at once.
+/// Applies each fault to the leader once per round, and records each result immediately.
 pub(crate) async fn run(mut cluster: Cluster, rounds: u32, record: &mut Record) -> Result<(), RunError> {
     let system = cluster.system;
     let mut failovers = Fault::ALL.map(|fault| Failover::new(system, fault));

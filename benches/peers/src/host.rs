@@ -16,14 +16,15 @@ impl CpuTime {
         Self::read(&stat).ok_or_else(|| io::Error::other("/proc/stat does not begin with CPU times"))
     }
 
-    /// `user nice system idle iowait irq softirq steal`, and then parts of these: proc_stat(5).
+    /// Parses `user nice system idle iowait irq softirq steal`. Later fields are already included in these; see
+    /// proc_stat(5).
     fn read(stat: &str) -> Option<Self> {
         let times = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace().take(8);
         let times: Vec<u64> = times.map(|time| time.parse().ok()).collect::<Option<_>>()?;
         Some(Self { all: times.iter().sum(), stolen: *times.get(7)? })
     }
 
-    /// How much of the time since then was stolen, from 0 to 1.
+    /// The fraction of CPU time that was stolen since `before`, from 0 to 1.
     pub(crate) fn stolen_since(self, before: Self) -> f64 {
         (self.stolen - before.stolen) as f64 / (self.all - before.all).max(1) as f64
     }

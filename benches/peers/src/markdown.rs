@@ -46,7 +46,7 @@ fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     names.filter(|name| seen.insert(*name)).collect()
 }
 
-/// `text` gets a report, and how many operations each of its calls stands for.
+/// `text` formats a cell from a report and the number of operations per call.
 fn cells(record: &Record, text: fn(&Report, usize) -> String) -> Vec<Cell> {
     let mut lines: Vec<&Line> = record.lines.iter().collect();
     lines.sort_by_key(|line| line.variant);
@@ -67,7 +67,7 @@ fn per_server_second(report: &Report, locks_per_call: usize) -> String {
     if servers_us > 0.0 { two_digits(1e6 * locks_per_call as f64 / servers_us) } else { "unknown".into() }
 }
 
-/// A generator that fills its one thread limits the rate.
+/// Reports the load generator's CPU usage, because a saturated generator thread limits the throughput.
 fn generator_share(report: &Report) -> String {
     const LIMITING_PERCENT: f64 = 80.0;
     let (generator_us, _) = report.cpu_us();

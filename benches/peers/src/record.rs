@@ -15,7 +15,7 @@ use crate::variant::Variant;
 /// All results of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// Names and texts: the machine, the commit, versions.
+    /// Name/value pairs that describe the run: the machine, the commit and versions.
     pub(crate) about: Vec<(String, String)>,
     pub(crate) lines: Vec<Line>,
     /// The CPU steal during each measurement, from 0 to 1.
@@ -72,7 +72,7 @@ impl Record {
         round: u32,
         mut run: Measurement,
     ) {
-        // The file has whole milliseconds, and must give the same rates as this record.
+        // Truncate to milliseconds as the file does, so that the saved record yields the same rates.
         run.elapsed = Duration::new(run.elapsed.as_secs(), run.elapsed.subsec_millis() * 1_000_000);
         let load = Load::new(plan.workload, plan.clients, placement);
         if let Some(line) = self.lines.iter_mut().find(|line| line.variant == variant && line.load() == load)
@@ -116,7 +116,7 @@ impl Record {
         Ok(serde_json::from_slice(&std::fs::read(path)?)?)
     }
 
-    /// A failure does not end the run, which also prints its results.
+    /// A failed save does not abort the run, because the results are also printed.
     fn save(&self) {
         if let Err(error) = self.write() {
             progress(&error);

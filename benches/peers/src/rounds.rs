@@ -17,7 +17,7 @@ use crate::record::Record;
 use crate::system::System;
 use crate::variant::Variant;
 
-/// A measurement is repeated if the hypervisor took a larger part of the CPU time.
+/// A measurement is repeated if CPU steal exceeds this fraction.
 const STOLEN_MAX: f64 = 0.03;
 /// A measurement that overruns its plan by this much has failed.
 const OVERRUN_MAX: Duration = Duration::from_secs(30);
@@ -36,7 +36,8 @@ struct Runner<'a> {
     zookeeper: Option<Cluster>,
 }
 
-/// Records each result and each failure at once. `cases` are sorted by system. Returns ZooKeeper, if it still runs.
+/// Runs `cases`, which must be sorted by system, and records each result or failure immediately. Returns the ZooKeeper
+/// cluster if it is still running.
 pub(crate) async fn run(
     cases: &[(Variant, Load)],
     setup: &Setup,

@@ -32,7 +32,7 @@ pub(crate) enum Variant {
 }
 
 impl Variant {
-    /// In the order of a round.
+    /// All variants, in the order in which a round runs them.
     pub(crate) const ALL: [Self; 16] = [
         Self::ZookeeperNode,
         Self::ZookeeperCurator,
@@ -96,7 +96,7 @@ impl Variant {
         placed(at_leader, Placement::Leader).chain(placed(spread, Placement::All)).collect()
     }
 
-    /// Those of `loads` that it supports. Without any, its default loads.
+    /// Returns the `loads` that this variant supports, or its default loads if `loads` is empty.
     pub(crate) fn cases(self, loads: &[Load]) -> impl Iterator<Item = (Self, Load)> + use<> {
         let loads = if loads.is_empty() { self.default_loads() } else { loads.to_vec() };
         loads.into_iter().filter(move |&load| self.supports(load)).map(move |load| (self, load))
@@ -115,7 +115,7 @@ impl Variant {
         }
     }
 
-    /// Whether its clients can choose a node. Redlock's call all of theirs.
+    /// Whether the variant's clients can choose a node. Redlock clients always contact every master.
     pub(crate) fn has_placements(self) -> bool {
         !matches!(self.system(), System::Redis | System::Redlock)
     }

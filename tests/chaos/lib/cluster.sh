@@ -1,13 +1,13 @@
 # shellcheck shell=bash
-# What a scenario of scripts/chaos is made of: a cluster of real nodes, faults, and their end.
-# Sourced. Expects BINARY, N (how many nodes), WORK (a scratch folder), ID (a few letters of this run alone), and that the
-# files network.sh and disk.sh are sourced too.
+# The building blocks of chaos scenarios: starting a cluster, injecting faults and healing them. Sourced. Expects
+# BINARY, N (the number of nodes), WORK (a scratch directory) and ID (a short unique run id). network.sh and disk.sh
+# must be sourced too.
 
 # Within this many seconds of healing, all nodes must be ready and a new lock must be granted.
 readonly HEALED_WITHIN=${HEALED_WITHIN:-15}
 # The cluster must adapt to a lasting partition within this many seconds.
 readonly ADAPTED_WITHIN=10
-# When each TTL of the clients (at most 3 s) is over, with a second to spare.
+# The clients' longest TTL (3 s) plus a one-second margin.
 # shellcheck disable=SC2034 # For scenarios.
 readonly LONGER_THAN_A_LEASE=4
 
@@ -35,7 +35,7 @@ wait_until() {
 
 # --- For scenarios -------------------------------------------------------------------------------------------------
 
-# All nodes, all but one, and how many are a majority.
+# These print all node ids, all ids except one, and the size of a majority.
 nodes() { seq 1 "$N"; }
 others() { nodes | grep -vxF "$1"; }
 majority_size() { echo $((N / 2 + 1)); }
@@ -65,7 +65,7 @@ fault() {
   mark fault "$FAULTS: $*"
 }
 
-# Ends every fault, waits until all nodes serve and a new lock is granted, and says so.
+# Removes all faults, waits until all nodes are ready and a new lock is granted, and reports the recovery.
 heal() {
   heal_network
   heal_disks
@@ -82,7 +82,7 @@ heal() {
 stop() { kill -STOP "${NODE_PID[$1]}"; }
 resume() { ! is_running "$1" || kill -CONT "${NODE_PID[$1]}"; }
 
-# As kill -9, for any number of nodes at once.
+# Kills the given nodes with SIGKILL.
 kill_nodes() {
   local node pids=()
   for node in "$@"; do pids+=("${NODE_PID[$node]}"); done
@@ -119,7 +119,7 @@ expect_grants_at() {
 expect_unready() { wait_until "$ADAPTED_WITHIN" "node $1 is not ready" is_unready "$1"; }
 is_unready() { ! is_ready "$1"; }
 
-# Sets the wall clock of one node forward or back by SECONDS; 0 sets it right. For scenarios with CLOCKS=shimmed.
+# Offsets a node's wall clock by SECONDS. An offset of 0 restores it. Requires CLOCKS=shimmed.
 set_wall_clock() { printf '%s\n' "$2" >"$WORK/clock-$1"; }
 
 # --- The cluster ---------------------------------------------------------------------------------------------------
@@ -200,7 +200,7 @@ start_clients() {
   CLIENTS_PID=$!
 }
 
-# Writes a mark into the history. It is there when this returns.
+# Adds a mark to the history, and waits until it has been written.
 mark() {
   printf '%s %s\n' "$1" "$2" >&"$MARKS"
   wait_until 10 "the mark \"$2\" is in the history" grep -qF "\"text\":\"$2\"" "$WORK/history.jsonl"
@@ -224,7 +224,7 @@ start_cluster() {
   for node in $(nodes); do wait_until 30 "node $node is ready" is_ready "$node"; done
 }
 
-# Ends what this run has started, whatever state it is in.
+# Stops everything that this run started, even after a partial setup.
 tear_down() {
   local pid
   stop_bad_clients

@@ -1,9 +1,8 @@
 # shellcheck shell=bash
-# The same scenarios on the containers of docker-compose.yml: what cluster.sh does with processes and namespaces of its
-# own, done with containers. Sourced by scripts/chaos --compose after the other libraries, whose functions it replaces, and
-# after scripts/lib/image.sh.
+# Runs the scenarios on the containers of docker-compose.yml instead of local processes and namespaces. scripts/chaos
+# --compose sources this file after scripts/lib/image.sh and the other libraries, whose functions it overrides.
 
-# What image.sh calls while it makes images.
+# Overrides the helper that image.sh uses while it builds images.
 quietly() {
   if ! "$@" >"$WORK/output" 2>&1; then
     cat "$WORK/output" >&2

@@ -19,8 +19,8 @@ metric_is() { grep -qxE "$2" <(ask "$1" /metrics); }
 readiness_has() { ask "$1" '/readyz?verbose' >"$WORK/readiness" && grep -qE "$2" "$WORK/readiness"; }
 readiness_lacks() { ask "$1" '/readyz?verbose' >"$WORK/readiness" && ! grep -qE "$2" "$WORK/readiness"; }
 
-# NODE reports its problem: LOG is in what its log got since `mark_log`, a line of its metrics is METRIC, a line of
-# /readyz?verbose begins with READINESS. All are extended regular expressions.
+# Checks that NODE reports its problem: its log since `mark_log` matches LOG, a metrics line matches METRIC, and a line
+# of /readyz?verbose starts with READINESS. All three are extended regular expressions.
 reports() {
   local node=$1 begun=$EPOCHREALTIME line
   wait_until "$REPORTED_WITHIN" "node $node's /readyz?verbose says $4" readiness_has "$node" "^$4"
@@ -31,7 +31,7 @@ reports() {
   say "  node $node reported the problem in /readyz?verbose, its metrics and its log after $(seconds_since "$begun") s"
 }
 
-# NODE stops reporting it by itself.
+# Waits until NODE's /readyz?verbose no longer reports the problem.
 stops_reporting() {
   wait_until 40 "node $1's /readyz?verbose stops reporting $2" readiness_lacks "$1" "^$2"
   say "  node $1 no longer reports the problem"

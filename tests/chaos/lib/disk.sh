@@ -58,10 +58,10 @@ slow_syncs() { set_disk_faults "$1" "$2" 0; }
 # With DISKS=shimmed: no sync of a node returns, until heal.
 hang_syncs() { set_disk_faults "$1" 0 2; }
 
-# With DISKS=shimmed: a node's file system takes no writes.
+# With DISKS=shimmed: makes a node's file system reject writes.
 make_read_only() { set_disk_faults "$1" 0 1; }
 
-# In place: the file is mapped by the node.
+# Overwrites the file in place, because the node has memory-mapped it.
 set_disk_faults() { printf '%04d %d\n' "$2" "$3" 1<>"$WORK/faults-$1"; }
 
 heal_disks() {

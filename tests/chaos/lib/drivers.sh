@@ -86,7 +86,7 @@ start_client_judge() {
   CLIENT_JUDGE_PROCESS=$!
 }
 
-# Lets all drivers play one step.
+# Runs one step in all drivers.
 drivers() {
   [[ -v 'CLIENT_JUDGE[1]' ]] && echo "$*" >&"${CLIENT_JUDGE[1]}" && read -r -u "${CLIENT_JUDGE[0]}" && return
   report_client_failure

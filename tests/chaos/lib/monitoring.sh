@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Judges what an operator is told: the cluster's health, and the alerts of a real Prometheus. Sourced by scripts/chaos.
+# Checks the cluster's reported health and the alerts of a real Prometheus. Sourced by scripts/chaos.
 
 # Alerts must fire after a fault, and clear after it heals, within this many seconds.
 readonly NOTICED_WITHIN=60
@@ -12,13 +12,13 @@ EXPECTED_ALERTS=
 
 # --- For scenarios -------------------------------------------------------------------------------------------------
 
-# The fault lasts until the health is not ok, and an alert fires whose name after "Holdfast" matches this regular expression.
+# Waits until the cluster is unhealthy and an alert fires whose name after "Holdfast" matches this regular expression.
 expect_unhealthy() {
   judge "the health is not ok" is_unhealthy
   expect_alert "$1"
 }
 
-# The same for a fault that is a mere hint, or of which no node can tell.
+# Waits only for the alert. Use it for faults that do not affect the health status, or that no node can report.
 expect_alert() {
   EXPECTED_ALERTS+="|$1"
   [[ -z $PROMETHEUS_PID ]] || judge "the alert $1 fires" is_firing "$1"
@@ -33,7 +33,8 @@ expect_quiet() {
   EXPECTED_ALERTS=
 }
 
-# Waits for a command that prints what it sees. The scenario gets that time back, so that it has no fewer faults.
+# Waits for a check that prints what it observes. Extends the scenario by the time spent, so that it injects no fewer
+# faults.
 judge() {
   local what=$1 begun=$SECONDS seen
   shift
@@ -48,7 +49,7 @@ judge() {
 
 health_at() { ask "$1" /v1/cluster | jq --exit-status --raw-output '.health | [.status] + .reasons | join("; ")'; }
 
-# A node must say so: silence is not enough.
+# Succeeds if some node reports a health other than ok. A node that does not respond does not count.
 is_unhealthy() {
   local node health
   for node in $(nodes); do
@@ -86,7 +87,7 @@ is_quiet() {
 
 is_judged() { [[ $COMPOSE == no ]] && grep -qE 'expect_(unhealthy|alert)' "tests/chaos/scenarios/$1"; }
 
-# The rules are those that operators load, with seconds in place of their minutes.
+# Starts Prometheus with the shipped alert rules, with their durations shortened from minutes to seconds.
 start_prometheus() {
   local targets
   sed -E '/^ +for: /d; s/\[[0-9]+m\]/[5s]/g; s/(last_contact_seconds\)? >) 30/\1 2/' monitoring/alerts.yml >"$WORK/alerts.yml"

@@ -86,7 +86,7 @@ cut() { cut_one_way "$1" "$2" && cut_one_way "$2" "$1"; }
 # Node A can no longer connect to the peer port of node B. Connections that B opens still work.
 block_peer_port() { drop_at "$2" ip saddr "$(address "$1")" tcp dport 7201; }
 
-# No node of one list reaches one of the other: split '1 2' '3 4 5'
+# Partitions two groups of nodes from each other: split '1 2' '3 4 5'
 split() {
   local a b
   for a in $1; do for b in $2; do cut "$a" "$b"; done; done
@@ -95,13 +95,13 @@ split() {
 # Partitions a node from its peers. Clients can still reach it.
 isolate() { split "$1" "$(others "$1")"; }
 
-# Its clients no longer reach it; the other nodes do.
+# Partitions a node from the clients. Its peers can still reach it.
 cut_clients_off() { drop_at "$1" ip saddr "$(address $CLIENTS_AT)"; }
 
 # Drops this percentage of a node's incoming packets.
 lose() { drop_at "$1" numgen random mod 100 '<' "$2"; }
 
-# DELAY and JITTER in milliseconds, on every way. For scenarios with WIRE=slow.
+# Sets the default DELAY and JITTER of all links, in milliseconds per direction. Requires WIRE=slow.
 slow_down() {
   { printf '%s %s\n' "$1" "$2" && cat "$WORK/distances" 2>/dev/null; } >"$WORK/wire.new" || true
   mv "$WORK/wire.new" "$WORK/wire"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Clients and peers that are none: many that are silent, some that abort, and some that send what makes no sense.
+"""Simulates misbehaving clients and peers that stay idle, abort requests or send garbage.
 
 Used by the scenarios of scripts/chaos. Prints `ready` once all of it is there, and goes on until it is ended.
 
@@ -23,7 +23,7 @@ import resource
 import socket
 import struct
 
-# What a connection between nodes begins with: docs/internals/peer-protocol.md.
+# The first bytes of a peer connection. See docs/internals/peer-protocol.md.
 PEER_MAGIC = b"HFPEER\r\n"
 AT_ONCE = 200
 
@@ -35,7 +35,7 @@ def tls_hello():
 
 
 def client_garbage():
-    """Bytes, and whether the rest comes slowly."""
+    """Returns a random invalid payload, and whether to trickle more bytes after it."""
     return random.choice([
         (os.urandom(random.randint(1, 4096)), False),
         (b"POST /v1/locks/a/acquire HTTP/1.1\r\nhost: a\r\ncontent-le", False),
@@ -72,7 +72,7 @@ class BadClients:
             return await asyncio.open_connection(self.host, port, local_addr=local)
 
     async def stay(self, port, first, is_there):
-        """A connection that says `first`, and is opened again when it ends."""
+        """Opens a connection and sends `first`. Reconnects whenever the connection closes."""
         while True:
             try:
                 reader, writer = await self.open(port)
@@ -93,7 +93,7 @@ class BadClients:
             _, writer = await self.open(self.client)
             writer.write(request[:random.choice([len(request), len(request), len(request) // 2])])
             await asyncio.sleep(random.uniform(0, 0.3))
-            # A reset, not an orderly end.
+            # Close with a TCP reset instead of a normal shutdown.
             linger = struct.pack("ii", 1, 0)
             writer.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, linger)
             writer.transport.abort()

@@ -34,7 +34,7 @@ def open_wire(host):
 
 
 def read_control(path):
-    """Delay and jitter in seconds, then the delay and the bytes a second of each link that has its own."""
+    """Returns the default delay and jitter in seconds, and per-link overrides of delay and bytes per second."""
     try:
         with open(path, encoding="ascii") as control:
             (delay, jitter), *link_lines = ([int(word) for word in line.split()] for line in control)

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 const NOBODY: u32 = 65_534;
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A folder for a server: short, since the path of a socket must fit into 107 bytes.
+/// Creates a server's directory. Its path is short, because a Unix socket path is limited to 107 bytes.
 pub(crate) fn folder(prefix: &str) -> TempDir {
     let folder = tempfile::Builder::new().prefix(prefix).tempdir().unwrap();
     if is_root() {
@@ -39,7 +39,7 @@ pub(crate) fn run(command: &mut Command) {
     assert!(output.status.success(), "{command:?}:\n{}{}", said(&output.stdout), said(&output.stderr));
 }
 
-/// A server that runs.
+/// A running database server.
 pub(crate) struct Server {
     process: Child,
     /// The signal that stops the server and its children immediately.
@@ -81,6 +81,6 @@ impl Drop for Server {
 }
 
 fn is_root() -> bool {
-    // SAFETY: it takes nothing and cannot fail.
+    // SAFETY: `geteuid` takes no arguments and cannot fail.
     unsafe { libc::geteuid() == 0 }
 }

@@ -1,4 +1,4 @@
-"""One control plane for all tests, with a namespace for each. The tests play the kubelet."""
+"""One control plane for all tests, with a namespace for each. The tests simulate the kubelet."""
 
 import atexit
 import contextlib
@@ -61,7 +61,7 @@ class NamespaceTest(unittest.TestCase):
     def setUp(self):
         self.namespace = f"test-{uuid.uuid4().hex[:8]}"
         self.kubectl("create", "namespace", self.namespace)
-        # The API server then refuses each pod that asks for more than the least privileges.
+        # The API server then rejects any pod that violates the restricted Pod Security Standard.
         self.kubectl("label", "namespace", self.namespace, "pod-security.kubernetes.io/enforce=restricted")
         eventually("the service account exists", lambda: self.get("serviceaccounts")["items"])
 

@@ -96,7 +96,7 @@ class KubeletTest(NamespaceTest):
         return [*container.get("command", [HOLDFAST]), *map(localize, container["args"])], variables
 
     def on_loopback(self, text):
-        """The Service leads to the first pod."""
+        """Replaces in-cluster addresses with loopback ones. The Service maps to the first pod."""
         return re.sub(r"holdfast(-\d)?[-\w.$()]*:(\d+)", lambda it: self.address(f"holdfast{it[1] or '-0'}", int(it[2])), text)
 
     def secret(self, name):

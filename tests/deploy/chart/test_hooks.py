@@ -1,4 +1,4 @@
-"""Helm's exit status says whether the cluster serves."""
+"""Helm's exit status reflects whether the cluster is ready."""
 
 from subprocess import DEVNULL
 

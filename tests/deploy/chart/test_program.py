@@ -1,4 +1,4 @@
-"""The real program gets the rendered settings, with certificates made as the chart asks cert-manager for them."""
+"""Runs the real binary with the rendered settings, and with certificates like those requested from cert-manager."""
 
 import json
 import socket

@@ -14,7 +14,7 @@ STANDBY = ["10.1.0.4", "10.1.0.5", "10.1.0.6"]
 
 class Sites(KubeletTest):
     def at(self, machine, script):
-        """Each machine is a folder, and ports on loopback."""
+        """Runs a script on a simulated machine, which is a directory and a set of loopback ports."""
         script = f"export HOLDFAST_ENDPOINTS=http://{machine}:7101 HOLDFAST_TIMEOUT=60s HOLDFAST_LOG_LEVEL=error\n{script}"
         script = re.sub(r"(10\.[\d.]+):(\d+)", lambda it: self.address(it[1], int(it[2])), script)
         return ["sh", "-ec", script.replace("/var/lib/holdfast", machine)]

@@ -1,4 +1,4 @@
-"""What the values become at a real API server."""
+"""Checks the objects that the chart's values produce on a real API server."""
 
 import json
 

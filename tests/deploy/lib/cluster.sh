@@ -125,7 +125,7 @@ hold_the_long_lock() {
   passed "the lock \"held\" is ours for 60 s, fence $HELD_FENCE"
 }
 
-# Through NODE the long lock must still be ours, be refused to others, and be renewable.
+# Checks through NODE that we still hold the long-lived lock, that others cannot acquire it, and that we can renew it.
 long_lock_is_held_through() {
   local node=$1 where
   where=$(url "$node")/v1/locks/held

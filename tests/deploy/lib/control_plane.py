@@ -23,7 +23,7 @@ PATIENCE_S = 300
 
 
 class ControlPlane:
-    """The processes and their files."""
+    """Manages the control plane's processes and files."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder.resolve()

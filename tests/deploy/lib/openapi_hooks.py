@@ -1,4 +1,4 @@
-"""What schemathesis is told of the API that no schema says."""
+"""Schemathesis hooks for the API rules that the schema cannot express."""
 
 import json
 import os
@@ -40,7 +40,7 @@ def show_key(context, case, kwargs):
 
 @schemathesis.check
 def gets_only_its_rights(context, response, case):
-    """The weak caller is recognised, and reaches no lock of others and no call for admins."""
+    """Checks that the restricted caller is authenticated, but cannot access other locks or admin routes."""
     if not WEAK_KEY:
         return
     path, status = case.operation.path, response.status_code
@@ -57,7 +57,7 @@ def gets_only_its_rights(context, response, case):
 
 
 def hurries(values):
-    """Nobody has the time to wait for locks as long as one may."""
+    """Caps a valid `wait_ms` at WAIT_MS to keep the run short."""
     wait_ms = values.get("wait_ms") if isinstance(values, dict) else None
     if is_number(wait_ms) and WAIT_MS < wait_ms <= 600_000:
         values["wait_ms"] = WAIT_MS
@@ -78,8 +78,8 @@ def is_number(value):
 
 
 def fits(body):
-    """Whether it has none of the contradictions that a schema cannot exclude: numbers that limit each other, and two locks of one
-    name in one call."""
+    """Whether the body meets the constraints that a schema cannot express: numeric fields must be consistent with each
+    other, and lock names must be unique."""
     if not isinstance(body, dict):
         return True
     locks = body.get("locks")

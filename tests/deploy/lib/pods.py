@@ -50,7 +50,7 @@ def wait_until(what, condition):
 
 
 class Manifests:
-    """What the manifests say, by kind and name."""
+    """The parsed manifests, indexed by kind and name."""
 
     def __init__(self, folder):
         documents = [d for f in sorted(pathlib.Path(folder).glob("*.yaml")) for d in yaml.safe_load_all(f.read_text())]
@@ -142,7 +142,7 @@ class Cluster:
         return folder
 
     def start(self, ordinal, is_ready_soon=True):
-        """Starts a pod. The client service leads only to pods that are ready: one that joins must not find itself there."""
+        """Starts a pod. The client Service routes only to ready pods, so that a joining pod does not reach itself."""
         spec, container = self.manifests.pod_spec, self.manifests.container
         own, service = container["securityContext"], self.manifests.spec["serviceName"]
         args = ["run", "--detach", "--name", self.container(ordinal), "--network", self.name]
@@ -171,14 +171,14 @@ class Cluster:
         docker("rm", self.container(ordinal))
 
     def probe(self, ordinal, kind):
-        """Whether a probe succeeds, as the manifest has it."""
+        """Runs a probe as the manifest defines it, and returns whether it succeeds."""
         get = self.manifests.container[kind]["httpGet"]
         ports = {port["name"]: port["containerPort"] for port in self.manifests.container["ports"]}
         shown = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}"
         address = docker("inspect", "--format", shown, self.container(ordinal), check=False).stdout.strip()
         if not address:
             return False
-        # Like the kubelet, it neither verifies nor shows a certificate.
+        # Like the kubelet, neither verify the server's certificate nor present a client certificate.
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         tls.check_hostname, tls.verify_mode = False, ssl.CERT_NONE
         try:
@@ -242,7 +242,7 @@ def first_start(cluster):
 
 
 def one_after_the_other(cluster, fence):
-    """As the controller replaces pods: the last one first, each ready before the next."""
+    """Replaces the pods as the controller does: in reverse order, waiting for each to be ready."""
     for ordinal in reversed(range(cluster.manifests.spec["replicas"])):
         cluster.stop(ordinal)
         cluster.start(ordinal)

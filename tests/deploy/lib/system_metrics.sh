@@ -1,7 +1,7 @@
 # shellcheck shell=bash
-# The metrics that alerts use and that a node reads from the system, so that a sandbox can hide them. Sourced.
+# Checks the metrics that alerts need and that come from the operating system, which a sandbox could hide. Sourced.
 
-# Prints those that are not in the file SCRAPE.
+# Prints the system metrics that are missing from the file SCRAPE.
 missing_system_metrics() {
   local scrape=$1 name names
   names=$(grep -oE '\b(holdfast_disk|process)_[a-z_]+[a-z]' monitoring/alerts.yml | sort -u)

@@ -1,4 +1,4 @@
-"""Reads the Compose file, and refuses the settings whose effect the tests would miss."""
+"""Reads the Compose file, and rejects settings that these tests do not emulate."""
 
 import json
 
@@ -8,7 +8,7 @@ APPLIED_SETTINGS = {
     "build", "cap_add", "cap_drop", "command", "depends_on", "entrypoint", "environment", "healthcheck", "hostname",
     "image", "network_mode", "networks", "ports", "read_only", "user", "volumes",
 }  # fmt: skip
-# These need an engine. bwrap always forbids new privileges.
+# These settings need a Docker engine. bwrap always forbids new privileges.
 IGNORED_SETTINGS = {"logging", "mem_limit", "restart", "security_opt", "stop_grace_period"}
 
 

@@ -89,7 +89,7 @@ class Service:
             self.project.services[name].wait_for_success()
 
     def start(self):
-        """Each start is that of a new container: only the volumes remain."""
+        """Starts the service as if in a new container: only the volumes persist."""
         run("rm", "-rf", "--one-file-system", self.root)
         run("cp", "--archive", self.image.root, self.root)
         with self.log.open("a") as log:
@@ -98,7 +98,7 @@ class Service:
         self.project.cleanup.callback(self.kill)
 
     def stop(self):
-        """Signals the command itself, because bwrap passes nothing on."""
+        """Signals the command directly, because bwrap does not forward signals."""
         run("pkill", f"--signal={self.image.stop_signal.value}", f"--parent={self.process.pid}")
         self.wait_for_success()
 
@@ -148,7 +148,7 @@ class Service:
         options += ["--dir", "/etc", "--ro-bind", self.project.network.hosts_file, "/etc/hosts"]
         for volume in self.settings.get("volumes", []):
             bind = "--ro-bind" if volume.get("read_only") else "--bind"
-            # Without --dir, bwrap makes the mount point's parents for root alone.
+            # Without --dir, bwrap creates the mount point's parents accessible only to root.
             options += ["--dir", Path(volume["target"]).parent, bind, self.project.source_of(volume), volume["target"]]
         if self.settings.get("read_only"):
             options += ["--remount-ro", "/"]

@@ -1,4 +1,4 @@
-"""What docs/operate/compose.md promises. The ports are the manual's, because the tests have a network of their own."""
+"""Tests docs/operate/compose.md with the documented ports, which are free in the tests' network namespace."""
 
 import json
 import os

@@ -43,7 +43,7 @@ pub fn key_set(keys: &[&SigningKey]) -> String {
     json!({"keys": keys.iter().map(|key| key.public()).collect::<Vec<_>>()}).to_string()
 }
 
-/// The line of an access policy that names the tokens of [`SigningKey::token`].
+/// The access policy line that accepts tokens from [`SigningKey::token`].
 pub fn tokens_line(issuer: &str, subject: &str) -> String {
     format!("tokens = [{{ issuer = '{issuer}', audience = 'holdfast', claims.sub = '{subject}' }}]\n")
 }

@@ -29,7 +29,7 @@ impl Model {
     }
 }
 
-/// Owners compare by their labels alone.
+/// Pairs an event with its caller, because comparing owners only compares their labels.
 fn with_caller(event: &Event) -> (&Event, Option<&str>) {
     (event, event.owner.caller())
 }

@@ -35,7 +35,7 @@ use crate::rules::upstream::Upstream;
 
 pub(crate) const TOMBSTONE_TTL_MS: u64 = 75_000;
 const PRESENT_MS: u64 = 2_000;
-/// The most calls that an attempt keeps.
+/// The maximum number of origins that an attempt tracks.
 const ORIGINS_MAX: usize = 8;
 
 #[derive(Clone)]
@@ -67,7 +67,7 @@ pub(crate) struct Attempt {
     /// The original request.
     pub(crate) asked: Acquire,
     pub(crate) share: Share,
-    /// The attempt at many locks that it is a part of.
+    /// The multi-lock attempt that this attempt is part of.
     pub(crate) many: Option<AttemptKey>,
     /// The session whose lease it uses.
     pub(crate) session: Option<SessionId>,
@@ -217,7 +217,7 @@ impl Model {
         }
     }
 
-    /// Ends what is due first: a key, or else cooldowns and then a session or an attempt. False if nothing is due.
+    /// Expires the first due key, or else due cooldowns and then one session or attempt. Returns false if nothing is due.
     fn end_first_due(&mut self) -> bool {
         if self.expire_key_before(self.first_deadline().map(|(at, _)| at)) {
             return true;
@@ -243,7 +243,7 @@ impl Model {
         deadlines.chain(self.first_due_session()).min()
     }
 
-    /// Whether anybody holds it or waits for it.
+    /// Whether the lock has any holder or waiter.
     pub(crate) fn is_used(&self, lock: &LockName) -> bool {
         self.attempts.iter().any(|attempt| attempt.asked.lock == *lock && attempt.deadline().is_some())
     }
@@ -295,7 +295,7 @@ impl Model {
         self.find(key).map(|at| &self.attempts[at])
     }
 
-    /// In the order of their grants.
+    /// The lock's holders, in grant order.
     pub(crate) fn holders(&self, lock: &LockName) -> Vec<(&Attempt, &Hold)> {
         let of_lock = self.attempts.iter().filter(|attempt| attempt.asked.lock == *lock);
         let mut holders: Vec<_> = of_lock
@@ -329,7 +329,7 @@ impl Attempt {
         matches!(self.state, State::Holds(_))
     }
 
-    /// None once it has ended.
+    /// The deadline of the hold or wait, or `None` if the attempt has ended.
     pub(crate) fn deadline(&self) -> Option<u64> {
         match &self.state {
             State::Waits { until, .. } => Some(*until),

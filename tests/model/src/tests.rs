@@ -1,4 +1,4 @@
-//! The table against the model, on random scripts.
+//! Compares the lock table with the model on random scripts.
 //!
 //! A failure prints the shrunk script and the results of table and model. `PROPTEST_CASES=100000` runs more cases.
 

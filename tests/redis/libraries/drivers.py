@@ -94,7 +94,7 @@ class Java(Driver):
 
 @cache
 def start_jvm():
-    """It ends with this process, which holds its input."""
+    """Starts the shared JVM, which exits when this process closes its standard input."""
     options = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
     process = subprocess.Popen([*NICE, "java", *options, "-cp", f"{BUILT}/java:{INSTALLED}/java/*", "Driver"], **PIPES)
     return process, int(process.stdout.readline())

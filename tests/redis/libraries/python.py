@@ -188,7 +188,7 @@ class Tooz(Lock):
 
 
 class Portalocker(Lock):
-    """Its holder is the subscriber of a channel."""
+    """A lock that a client holds by subscribing to a channel."""
 
     def __init__(self, settings):
         super().__init__()

@@ -1,4 +1,4 @@
-"""A bare connection, which sends nothing by itself."""
+"""A raw connection that sends no handshake or other implicit commands."""
 
 import hashlib
 import socket

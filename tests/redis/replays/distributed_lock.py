@@ -10,7 +10,7 @@ end
 
 
 class Semaphore(Replay):
-    """A sorted set of holders. A score is the end of a permit, by the server's clock."""
+    """A sorted set of holders. Each score is a permit's expiry time on the server's clock."""
 
     START = f"""{KEEP_AT_LEAST}
     redis.replicate_commands()
@@ -33,7 +33,7 @@ class Semaphore(Replay):
         return self.redis.eval(self.TAKE, [self.key], self.token, self.ttl_ms, self.permits) == 1
 
     def extend(self):
-        # A score that is unchanged counts as a failure, so the new end must differ from the old one.
+        # An unchanged score counts as a failure, so the new expiry time must differ from the old one.
         self.ttl_ms += 1
         return self.redis.eval(self.EXTEND, [self.key], self.token, self.ttl_ms) == 1
 
@@ -42,7 +42,7 @@ class Semaphore(Replay):
 
 
 class Reader(Replay):
-    """The readers are a set beside the writer's string."""
+    """Readers are stored in a set, and the writer in a separate string key."""
 
     TAKE = f"""{KEEP_AT_LEAST}
     if redis.call('exists', KEYS[1]) > 0 then return 0 end

@@ -1,4 +1,4 @@
-"""The locks that are one string."""
+"""Replays of locks that are stored in a single string key."""
 
 import uuid
 

@@ -176,9 +176,9 @@ const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 /// A request in flight.
 struct Call {
     node: NodeId,
-    /// For how long it may have to wait in a queue.
+    /// How long the request may wait in a queue.
     wait: Duration,
-    /// Its lines of the history.
+    /// The indexes of the request's records in the history.
     lines: Range<usize>,
     /// A duplicate of the request is still in flight.
     is_doubled: AtomicBool,
@@ -307,7 +307,7 @@ impl Client {
                 let late = ask(replica().ok_or(NoReply::Lost)?);
                 executor::spawn_on(node, async move {
                     true_sleep(Duration::from_millis(below(1_500))).await;
-                    drop(late.await); // Its answer goes nowhere.
+                    drop(late.await); // The duplicate's response is discarded.
                 });
             }
             Ok(answer)

@@ -254,12 +254,12 @@ impl World {
         });
     }
 
-    /// The operator starts a node with this list from now on, and sets up its machine if there is none.
+    /// Sets the initial member list for the node's future starts, and creates its machine if needed.
     pub(super) fn give_list(&mut self, node: NodeId, list: BTreeSet<NodeId>) {
         self.hardware.entry(node).or_insert_with(Hardware::new).list = Some(list);
     }
 
-    /// The node's disk is lost, and an empty one takes its place.
+    /// Replaces the node's disk with an empty one.
     pub(super) fn wipe(&mut self, node: NodeId) {
         let Some(hardware) = self.hardware.remove(&node) else { return };
         self.hardware.insert(node, Hardware { list: hardware.list, ..Hardware::new() });
@@ -314,7 +314,7 @@ impl World {
         if !self.running.remove(&node) {
             return false;
         }
-        // Every process of every profile ends here, so this covers them all.
+        // All node processes end in this function, so the assertion covers every profile.
         assert!(
             self.has_rolled_back || !self.has_diverged(node),
             "node {node} reports divergence without a rollback"
@@ -401,7 +401,7 @@ impl World {
         Client::new(id, self.nodes, network, triggers, replicas, failures, self.history.clone())
     }
 
-    /// Ends everything.
+    /// Ends the run and returns its trace.
     pub(super) fn end(mut self, clients: u64) -> executor::Trace {
         for node in 1..=self.nodes {
             self.crash(node, false);

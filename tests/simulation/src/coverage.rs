@@ -68,7 +68,7 @@ pub const ALL: [&str; 58] = [
 /// The situations that only the storage profile reaches.
 pub const STORAGE_ONLY: [&str; 1] = ["an fsync failed"];
 
-/// Those that only the upstream profile reaches.
+/// The situations that only the upstream profile reaches.
 const UPSTREAM_ONLY: [&str; 3] = ["a take-over", "a hand-back", "an answer of the upstream was withheld"];
 
 /// How often each situation occurred.

@@ -33,13 +33,13 @@ fn a_slow_snapshot_build_that_an_installed_one_overtakes_leaves_the_newer() {
     let mut scenario = Scenario::new(3, FREQUENT_SNAPSHOTS);
     let slow = scenario.followers()[0];
     scenario.inject(Fault::Disk { who: Target::Node(slow), how: DiskFault::BulkStalled, ms: 60_000 });
-    scenario.write_entries(40); // Enough for a build to begin, which then stands still.
+    scenario.write_entries(40); // Enough to start a snapshot build, which then stalls.
     scenario.run_ms(300);
     scenario.inject(cut_off(slow));
     scenario.write_entries(80); // The leader purges what the follower lacks.
     scenario.run_ms(1_000);
     scenario.inject(Fault::HealLinks);
-    scenario.run_ms(1_500); // The leader's snapshot comes in behind the build.
+    scenario.run_ms(1_500); // The leader's snapshot is queued behind the stalled build.
     let before = scenario.replica(slow).status().applied_index;
     scenario.inject(Fault::HealDisk { who: Target::Node(slow), how: DiskFault::BulkStalled });
     let leader = scenario.leader();
@@ -69,7 +69,7 @@ fn a_discarded_entry_is_never_reported_as_not_done_and_has_one_effect() {
     scenario.run_ms(10);
     scenario
         .run_until("another leads", |scenario| scenario.world.leader().is_some_and(|leader| leader != old));
-    scenario.write_entries(2); // Takes the place of the entry.
+    scenario.write_entries(2); // Overwrites the old leader's uncommitted entry.
     scenario.inject(Fault::HealLinks);
     scenario.run_until("an answer", |_| told.at().is_some());
     assert!(told.at().unwrap() < before + 4_600 * MS, "the caller is answered within its time");
@@ -94,7 +94,7 @@ fn a_leader_that_is_cut_off_answers_renewals_in_time() {
     let leader = scenario.leader();
     scenario.hold(leader, 1, 60_000);
     scenario.inject(cut_off(leader));
-    scenario.run_ms(1_500); // Its ticks come no further than its own log.
+    scenario.run_ms(1_500); // The leader appends ticks, but cannot replicate them.
     for _ in 0..5 {
         let asked_at = executor::now();
         let told = scenario.call(leader, |replica| async move {
@@ -164,7 +164,7 @@ fn sixteen_planned_hand_overs_delay_an_expiry_by_less_than_they_may() {
     let mut leaderless = 0;
     for _ in 0..16 {
         let leader = scenario.leader();
-        scenario.world.stop(leader); // The crash below takes it away once it has handed over, and no later.
+        scenario.world.stop(leader); // The crash below kills the node as soon as it has transferred leadership.
         let begun = executor::now();
         scenario.run_until("another leads", |scenario| {
             scenario.world.leader().is_some_and(|other| other != leader)
@@ -205,7 +205,7 @@ fn a_successors_clock_goes_on_from_its_leaders_time() {
         (last.cluster_ms, last.first_at)
     };
     let (before_ms, before_at) = cluster_ms(&scenario);
-    scenario.run_ms(450); // Nothing is written for a while: only heartbeats tell the time.
+    scenario.run_ms(450); // No entries are written for a while, so only heartbeats carry the cluster time.
     scenario.inject(Fault::Stop { who: Target::Node(leader), back_ms: 60_000 });
     scenario
         .run_until("another leads", |scenario| scenario.world.leader().is_some_and(|other| other != leader));
@@ -226,7 +226,7 @@ fn a_waiter_that_resumes_at_another_node_keeps_its_grant() {
     scenario.hold(leader, 1, 1_000);
     drop(scenario.acquire(first, 2, 30_000, 50_000));
     scenario.run_ms(100);
-    // Its node dies. Once the node's heartbeat has expired, the lock is free and its waiter is absent.
+    // The waiter's node dies. Once the node's heartbeat has expired, the lock is free and the waiter is absent.
     scenario.inject(Fault::Crash { who: Target::Node(first), power: true, back_ms: 100_000 });
     scenario.run_ms(4_000);
     assert_eq!(scenario.holder(), None);
@@ -265,7 +265,7 @@ fn a_returning_client_costs_no_entry_during_a_hand_over() {
         holder = next;
     }
     let entries = scenario.replica(leader).status().last_log_index - before;
-    assert!(entries <= ROUNDS + 10, "{entries} entries for {ROUNDS} hand-overs"); // Time and heartbeats take a few.
+    assert!(entries <= ROUNDS + 10, "{entries} entries for {ROUNDS} hand-overs"); // Ticks and heartbeats add a few.
     assert_eq!(scenario.end(), []);
 }
 

@@ -25,7 +25,7 @@ fn sites(distances: [((u64, u64), u64); 3]) -> Scenario {
     scenario
 }
 
-/// Every node gets locks, and the leader stays.
+/// Asserts that every node grants locks and that the leader does not change.
 fn serves(mut scenario: Scenario) {
     let leader = scenario.leader();
     let changes = |scenario: &Scenario| scenario.replica(leader).status().leader_changes;

@@ -74,7 +74,7 @@ impl Clock {
 struct Node {
     clock: Option<Clock>,
     is_paused: bool,
-    /// Tasks that became ready while it was paused.
+    /// Tasks that became ready while the node was paused.
     held: Vec<u64>,
 }
 
@@ -86,7 +86,7 @@ impl Node {
 
 struct TaskSlot {
     node: u64,
-    /// None while it runs.
+    /// `None` while the task is being polled.
     task: Option<Task>,
     is_queued: bool,
     waker: Waker,
@@ -99,7 +99,7 @@ struct Scheduler {
     running_on: u64,
     tasks: IdMap<TaskSlot>,
     ready: Vec<u64>,
-    /// By (true time, number): node, local time, whom to wake.
+    /// Maps (true time, timer number) to the node, its local deadline and the waker.
     timers: BTreeMap<(Nanos, u64), (u64, Nanos, Waker)>,
     nodes: IdMap<Node>,
     rng: SmallRng,
@@ -309,7 +309,7 @@ pub(crate) async fn yield_now() {
     .await;
 }
 
-/// Starts a task on a node; nothing if the run is over.
+/// Spawns a task on a node. Does nothing if the run has ended.
 pub(crate) fn spawn_on(node: u64, task: impl Future<Output = ()> + Send + 'static) {
     spawn_boxed(node, Box::pin(task));
 }

@@ -1,4 +1,4 @@
-//! The time until another node leads after the leader is gone.
+//! Tests how quickly a new leader is elected after the leader is lost.
 
 use holdfast_replica::runtime::Timing;
 

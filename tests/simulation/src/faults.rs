@@ -28,7 +28,7 @@ pub(crate) enum Target {
 pub(crate) enum DiskFault {
     /// Every sync takes twenty times as long.
     Slow,
-    /// Nothing is written or synced until it is over.
+    /// All writes and syncs block until the fault ends.
     Stalled,
     /// Appends and new files wait for space.
     Full,
@@ -60,12 +60,12 @@ pub(crate) enum Fault {
         side: BTreeSet<u64>,
         ms: Option<u64>,
     },
-    /// Two halves that both reach one node.
+    /// Splits the cluster into two halves that can both still reach `over`.
     Bridge {
         over: Target,
         ms: Option<u64>,
     },
-    /// One side and the rest, which both reach one node.
+    /// Separates `side` from the other nodes. Both groups can still reach `over`.
     Parted {
         side: BTreeSet<u64>,
         over: u64,

@@ -27,9 +27,9 @@ pub(crate) enum Action {
     Proclaim,
     /// Makes a candidate the next leader.
     HandOver,
-    /// A line for each hold that the session is known to keep.
+    /// Renews a session. Recorded once for each hold that the session is known to have.
     RenewSession,
-    /// A line for each attempt that the session may keep.
+    /// Ends a session. Recorded once for each attempt that may belong to the session.
     EndSession,
 }
 

@@ -70,7 +70,7 @@ pub(crate) fn check(
     violations
 }
 
-/// Checks a run with clients of the key space. The model judges its locks and its keys together.
+/// Checks a run with key space clients. The model verifies locks and keys together.
 pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Probe]) -> Vec<Violation> {
     let mut violations = increments::check(&calls.records);
     violations.extend(takes::check(journal, &calls.records));

@@ -54,7 +54,7 @@ pub(crate) struct Journal {
     /// The term and last index of each leader that a fault hit with uncommitted entries.
     pub(crate) in_flight: Vec<(u64, u64)>,
     pub(crate) usage: UsageCheck,
-    /// The first lock that was left free for no reason.
+    /// The first lock that stayed free although a waiter could have been granted it.
     pub(crate) unserved: Option<String>,
 }
 
@@ -87,7 +87,7 @@ impl Journal {
             self.founding = table.clone();
         }
         if index == 0 && matches!(change, StateChange::Snapshot) {
-            return; // It begins with nothing.
+            return; // The replica is starting from the initial state.
         }
         self.usage.observe(index, &change, table);
         let reached = self.reached.insert(node, index);
@@ -166,7 +166,7 @@ impl Journal {
         }
     }
 
-    /// A hash of the whole state of a replica, taken from outside.
+    /// Records a replica's state hash, and reports a divergence if another hash was recorded at this index.
     pub(crate) fn note_digest(&mut self, node: NodeId, index: u64, digest: u64) {
         if *self.digests.entry(index).or_insert(digest) != digest {
             self.note(Divergence::State { node, index });

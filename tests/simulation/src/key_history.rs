@@ -21,7 +21,7 @@ pub(crate) enum KeyAction {
     ReadIncrements,
     /// Reads the Unix time.
     ReadTime,
-    /// Tells whether the Unix time is right.
+    /// Checks whether the cluster's Unix time is correct.
     CheckTime,
 }
 
@@ -32,15 +32,15 @@ pub(crate) enum Deadline {
     Relative,
     /// As a Unix time that a script computes from the cluster's.
     ByClusterTime,
-    /// As this Unix time, which the client has computed from its right clock.
+    /// As this Unix time, which the client computed from its own accurate clock.
     ByOwnClock(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum KeyResult {
-    /// Whether it took, extended or released the key.
+    /// Whether the action succeeded.
     Done(bool),
-    /// The token in the key; none if the key is absent or a lock.
+    /// The key's token. `None` if the key does not exist or the name belongs to a native lock.
     Token(Option<String>),
     Count(usize),
     Increments(Vec<String>),

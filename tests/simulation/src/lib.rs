@@ -53,7 +53,7 @@ pub use self::plan::{Plan, Profile, Reduction, Step};
 pub use self::run::{Report, Totals, simulate};
 pub use self::shrink::{Shrunk, shrink};
 
-/// Plants the bug of this name in the runs of this thread. False if there is none.
+/// Enables the named bug for runs on this thread. Returns false if no bug has that name.
 #[cfg(feature = "planted-bugs")]
 pub fn plant(name: &str) -> bool {
     use holdfast_core::planted::Bug;

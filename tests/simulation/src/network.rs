@@ -25,7 +25,7 @@ use super::triggers::Triggers;
 pub(crate) struct Links {
     /// The links that drop all messages, as (from, to).
     pub(crate) cut: BTreeSet<(u64, u64)>,
-    /// The first cannot open a connection to the second. Connections that are already open keep working.
+    /// The links, as (from, to), on which new connections fail. Connections that are already open keep working.
     pub(crate) no_new_connections: BTreeSet<(NodeId, NodeId)>,
     /// The percentage of messages that are lost.
     pub(crate) loss_percent: u64,
@@ -36,7 +36,7 @@ pub(crate) struct Links {
     pub(crate) distances: BTreeMap<(u64, u64), Duration>,
     /// The links with a limited bandwidth, by (from, to).
     pub(crate) slow: BTreeMap<(u64, u64), SlowLink>,
-    /// When forwarded calls were made twice.
+    /// The times at which forwarded requests were duplicated.
     pub(crate) doubled: Vec<Nanos>,
     /// How often each node was given another data directory.
     pub(crate) folder_changes: BTreeMap<NodeId, u64>,
@@ -130,7 +130,7 @@ pub(crate) struct Network {
 /// TCP's initial retransmission timeout.
 const RESEND_AFTER: Duration = Duration::from_millis(200);
 
-/// A heartbeat is shorter.
+/// The minimum size of an append request that carries entries. Heartbeats are smaller.
 const ENTRIES_LEN_MIN: usize = 64;
 
 fn has_entries(kind: CallKind, body: &Bytes) -> bool {
@@ -199,7 +199,7 @@ impl Network {
         drop(gone);
     }
 
-    /// Names the peers whose connections to this node end from now on.
+    /// Returns a channel that reports each peer whose connection to this node closes.
     pub(crate) fn lost_peers(&self, node: NodeId) -> broadcast::Receiver<NodeId> {
         let (tell, told) = broadcast::channel(16);
         self.with(|links| links.losses.insert(node, tell));
@@ -232,7 +232,7 @@ impl Network {
         !self.with(|links| links.cut.contains(&(from, to)))
     }
 
-    /// When a message that is sent over a connection now will arrive: after those sent before. None if it gets lost.
+    /// The arrival time of a message sent now, after all earlier messages on its connection. `None` if it is lost.
     fn post(&self, from: u64, to: u64, lane: PeerLane, len: usize) -> Option<Nanos> {
         if self.loses(from, to) {
             return None;
@@ -324,7 +324,7 @@ impl Network {
         };
         match begins {
             true => executor::spawn_on(to, serve(service, inbox)),
-            false => drop(inbox), // Held while its answer is awaited, it would outlive its node.
+            false => drop(inbox), // Holding the inbox across the await would keep it alive after its node dies.
         }
         let answer = told.await.ok()?; // A node that dies resets its connections.
         if answered.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
@@ -366,7 +366,7 @@ impl Transport for SimTransport {
             executor::spawn_on(WORLD, async move {
                 true_sleep(Duration::from_micros(below(300_000))).await;
                 let at = network.post(from, to, lane, body.len());
-                let _ = network.deliver((from, to), (lane, at), kind, body).await; // Its answer goes nowhere.
+                let _ = network.deliver((from, to), (lane, at), kind, body).await; // The response is discarded.
             });
         }
         let (tell, told) = tokio::sync::oneshot::channel();

@@ -64,7 +64,7 @@ impl Operator {
         self.world.nodes
     }
 
-    /// The first start: not at the same moment, and sometimes with a list that is corrected later.
+    /// Starts the nodes for the first time, staggered, and sometimes with a wrong member list that is corrected later.
     fn start_all(&mut self) {
         let wrong = one_in(3).then(|| 1 + below(self.nodes()));
         for node in 1..=self.nodes() {
@@ -131,7 +131,7 @@ impl Operator {
         self.world.start(node);
     }
 
-    /// At least one node keeps its disk, and may be down meanwhile.
+    /// Wipes some disks. At least one node keeps its disk, but may be down at the time.
     fn lose_disks(&mut self) {
         let sound: Vec<_> = (1..=self.nodes()).filter(|node| !self.is_spoiled(*node)).collect();
         if sound.len() < 2 {
@@ -159,7 +159,7 @@ impl Operator {
         }
     }
 
-    /// The rollback of a whole majority at once cannot be detected.
+    /// Rolls back a node's disk. Limited to a minority, because a simultaneous rollback of a majority cannot be detected.
     fn set_back(&mut self, node: NodeId) {
         let is_minority = (self.set_back.len() as u64 + 1) * 2 < self.nodes();
         if self.is_spoiled(node) || !is_minority || self.sound() < 2 {
@@ -175,7 +175,7 @@ impl Operator {
         self.world.start(node);
     }
 
-    /// The node's older copy and nodes that were down are a majority, and lack what was granted meanwhile.
+    /// Rolls back a node so that it forms a majority with nodes that were down. None of them has the latest grants.
     fn set_back_amid_restarts(&mut self, node: NodeId) {
         let others: Vec<_> = (1..=self.nodes()).filter(|other| *other != node).collect();
         let (late, known) = others.split_at(others.len() / 2);
@@ -247,7 +247,7 @@ impl Operator {
         }
         self.world.heal();
         let serves = self.holders.are_served(&mut self.world);
-        self.world.run_ms(5_000); // The last answers come.
+        self.world.run_ms(5_000); // Lets the remaining responses arrive.
         self.note_clusters();
         serves
     }

@@ -24,9 +24,9 @@ pub enum Profile {
     Operator,
     /// An operator who restores and recovers at the wrong moments. See `operator/recovery.rs`.
     Recovery,
-    /// All faults, with clients of the key space beside those of the locks.
+    /// All faults, with both key space clients and lock clients.
     Keys,
-    /// All faults, while operators move a key from an old Redis and back. See `upstream.rs`.
+    /// All faults, while operators migrate a key from an upstream Redis and back. See `upstream.rs`.
     Upstream,
     /// One lasting partial partition, with checks of availability and readiness. See `partitions.rs`.
     Partitions,
@@ -83,13 +83,13 @@ pub struct Plan {
     pub seed: u64,
     /// The profile that it was drawn for.
     pub profile: Profile,
-    /// Replicas.
+    /// The number of replicas.
     pub nodes: u64,
-    /// Clients that use all locks at once.
+    /// The number of concurrent clients, each of which uses all locks.
     pub clients: u64,
-    /// Locks.
+    /// The number of locks.
     pub locks: u64,
-    /// How long there are faults, in milliseconds.
+    /// The duration of the fault phase, in milliseconds.
     pub faults_ms: u64,
     /// The faults, in their order.
     pub steps: Vec<Step>,
@@ -114,7 +114,7 @@ pub(crate) struct Tuning {
 /// Limits that make a plan smaller.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Reduction {
-    /// The numbers of the steps that are kept; all if none are named.
+    /// The numbers of the steps to keep. `None` keeps all steps.
     pub steps: Option<Vec<usize>>,
     /// The maximum number of clients.
     pub clients: Option<u64>,
@@ -196,7 +196,7 @@ impl Plan {
         }
     }
 
-    /// What its locks are used for.
+    /// The kind of each lock in the plan.
     pub(crate) fn lock_kinds(&self) -> Vec<LockKind> {
         let locks = usize::try_from(self.locks).expect("locks are few");
         self.lock_kinds.iter().copied().take(locks).collect()
@@ -278,7 +278,7 @@ impl Draw {
         }
     }
 
-    /// One, a few, or all at once.
+    /// Picks one node, several nodes or all nodes.
     fn several(&mut self) -> Target {
         match self.below(8) {
             0 => Target::All,
@@ -380,7 +380,7 @@ impl Draw {
     }
 
     fn clock(&mut self) -> Fault {
-        // Within 5 % of each other.
+        // Clock rates stay within about 5 % of each other.
         let parts_per_million = 975_000 + self.below(50_001);
         match self.one_in(3) {
             true => Fault::ClientRate { client: self.below(self.clients), parts_per_million },

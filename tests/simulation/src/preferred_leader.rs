@@ -1,4 +1,4 @@
-//! Leader priorities: who leads, and when the leader stays.
+//! Tests how leader priorities affect elections and leadership transfers.
 
 use holdfast_replica::runtime::env::NodeId;
 
@@ -9,7 +9,7 @@ use super::scenario::{NO_SNAPSHOTS, Scenario};
 const SMALL_SITE: NodeId = 1;
 const SECOND: NodeId = 2;
 const PREFERRED: NodeId = 3;
-/// Longer than two pauses before a hand-over.
+/// More than twice the delay before an automatic leadership transfer.
 const LONG_MS: u64 = 25_000;
 
 fn led_by_the_preferred_node() -> Scenario {
@@ -94,7 +94,7 @@ fn an_operators_transfer_goes_before_priorities_for_as_long_as_that_node_leads()
     restart(&mut scenario, SMALL_SITE);
     until_led_by(&mut scenario, PREFERRED);
 
-    // The earlier choice of this node does not count for its next term.
+    // The operator's earlier transfer to `SECOND` does not apply when that node leads again.
     scenario.run_ms(2_000);
     restart(&mut scenario, PREFERRED);
     until_led_by(&mut scenario, SECOND);

@@ -197,7 +197,7 @@ fn probe(world: &mut World, plan: &Plan) -> Vec<Probe> {
             break;
         }
     }
-    // The last ones release, and followers catch up.
+    // Let the last probes release their locks and the followers catch up.
     world.advance(executor::now() + POLL_EVERY);
     let probes = probes.lock().expect("one thread");
     probes.values().cloned().collect()

@@ -85,7 +85,7 @@ pub(crate) struct Timeout<F> {
     sleep: Sleep,
 }
 
-/// The deadline came first.
+/// The error for a future that timed out.
 #[derive(Debug)]
 pub(crate) struct Elapsed;
 
@@ -147,7 +147,7 @@ impl AsyncRuntime for SimRuntime {
     {
         let (tell, told) = tokio::sync::oneshot::channel();
         executor::spawn_on(executor::running_on(), async move {
-            let _ = tell.send(future.await); // Nobody may wait for it.
+            let _ = tell.send(future.await); // The handle may have been dropped.
         });
         Handle(told)
     }

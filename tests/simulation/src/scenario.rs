@@ -36,7 +36,7 @@ impl<T: Clone> PendingReply<T> {
 }
 
 impl Scenario {
-    /// Nodes that are up and have a leader.
+    /// Starts a cluster and waits until it has a leader.
     pub(super) fn new(nodes: u64, tuning: Tuning) -> Self {
         let plan = Plan { nodes, clients: 0, tuning, upgrade_ms: None, ..Plan::of(1, Profile::Mixed) };
         executor::begin(plan.seed);
@@ -128,7 +128,7 @@ impl Scenario {
         })
     }
 
-    /// Gets lock 0, which is free, and its fence.
+    /// Acquires lock 0, which must be free, and returns the fence.
     pub(super) fn hold(&mut self, node: NodeId, attempt: u8, ttl_ms: u64) -> u64 {
         let told = self.acquire(node, attempt, ttl_ms, 0);
         self.run_until("a grant", |_| told.at().is_some());
@@ -138,7 +138,7 @@ impl Scenario {
         }
     }
 
-    /// Who holds lock 0, as a follower of the log knows.
+    /// The fence of lock 0's holder, from a linearizable read at the leader.
     pub(super) fn holder(&mut self) -> Option<u64> {
         let leader = self.leader();
         self.ask(leader, |replica| async move {

@@ -42,7 +42,7 @@ impl Search<'_> {
         Instant::now() < self.deadline
     }
 
-    /// Keeps the reduction if the same thing fails with it.
+    /// Keeps the reduction if the reduced run violates the same invariant. Returns whether it was kept.
     fn keeps(&mut self, reduction: Reduction) -> bool {
         if !self.has_time() || reduction == self.shrunk.reduction {
             return false;
@@ -74,7 +74,7 @@ impl Search<'_> {
         }
     }
 
-    /// Fewer faults: halves, quarters, and so on down to single ones.
+    /// Tries removing faults in ever smaller groups: halves, quarters, and so on down to single faults.
     fn drop_steps(&mut self) {
         let kept = self.plan.reduced(&self.shrunk.reduction);
         let mut steps: Vec<usize> = kept.steps.iter().map(|step| step.number).collect();

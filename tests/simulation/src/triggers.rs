@@ -10,7 +10,7 @@ use super::faults::{Fault, Trigger};
 pub(crate) enum TriggerPoint {
     /// Votes or entries were written to its log and are not synced yet.
     Written,
-    /// They are synced, but not yet acknowledged.
+    /// Votes or entries were synced, but are not acknowledged yet.
     Synced,
     /// A snapshot was renamed into place. The data directory is not synced yet, and the log is not purged.
     SnapshotNamed,
@@ -22,7 +22,7 @@ pub(crate) enum TriggerPoint {
     EntriesSent,
     /// The node has sent an append response.
     EntriesAcknowledged,
-    /// It is asked to take over leadership.
+    /// The node has received a leadership transfer request.
     TransferArrived,
     /// A chunk of a snapshot has arrived.
     SnapshotChunkArrived,

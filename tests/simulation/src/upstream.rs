@@ -1,4 +1,4 @@
-//! An old Redis with one list, and a node's part in moving it. The transitions and the confirmations are the replica's own.
+//! A simulated upstream Redis with one list, and its migration. Transitions and confirmations use the real replica.
 
 use std::future::ready;
 use std::sync::{Arc, Mutex};
@@ -14,19 +14,19 @@ use crate::executor::{below, one_in, true_sleep};
 use crate::key_history::{KeyAction, KeyResult};
 use crate::runtime::SimRuntime;
 
-/// Every node reaches it, also one that is cut off from its peers.
+/// The upstream Redis. Every node can reach it, even a node that is cut off from its peers.
 #[derive(Clone, Default)]
 pub(crate) struct OldRedis(Arc<Mutex<Content>>);
 
 #[derive(Default)]
 struct Content {
     increments: Vec<String>,
-    /// Only the hand-back that has set it may write.
+    /// Identifies the hand-back that set the marker last. No other hand-back may write the list.
     marker: u64,
 }
 
 impl OldRedis {
-    /// Increments or reads, at the store that answers.
+    /// Runs an increment or a read on the active store: the cluster or the upstream.
     pub(crate) async fn serve(&self, replica: &Replica<SimRuntime>, action: &KeyAction) -> KeyResult {
         // An outdated view must be safe too.
         let stage = replica.wait_for_stage(|stage| !stage.phase.is_paused()).await;
@@ -41,7 +41,7 @@ impl OldRedis {
         KeyResult::Unknown
     }
 
-    /// Makes the other store answer. None if a step fails; the replicas then end the pause by themselves.
+    /// Switches to the other store. Returns `None` if a step fails, in which case the replicas end the pause themselves.
     pub(crate) async fn switch(&self, replica: &Replica<SimRuntime>) -> Option<()> {
         let stage = replica.read_stage().await.ok()?;
         match stage.phase {
@@ -52,7 +52,7 @@ impl OldRedis {
                 self.hand_back(replica, stage.revision).await
             }
             Phase::Forwarding => self.take_over(replica, stage.revision).await,
-            // As a member does whose clock runs fast.
+            // Abort early, like a member whose clock runs fast.
             _ if one_in(4) => step(replica, stage.revision, Transition::Abort).await.map(drop),
             Phase::Draining | Phase::TakingOver | Phase::HandingBack => None,
         }

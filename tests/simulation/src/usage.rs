@@ -1,5 +1,5 @@
-//! Checks that need the table. After every entry and every snapshot, the usage of each caller equals what it has, and
-//! its holds are within its quota. No lock stays free for no reason.
+//! Checks that need the lock table. After every entry and snapshot, each caller's usage counters must match the table,
+//! and its holds must be within its quota. A lock must not stay free if a waiter could be granted it.
 
 use std::collections::BTreeMap;
 
@@ -65,7 +65,7 @@ impl UsageCheck {
     }
 }
 
-/// A lock whose hold or take has ended in these events, and which is free although its first waiter needs no other lock.
+/// Finds a lock that these events freed and that is still free, although its first waiter needs no other lock.
 pub(crate) fn unserved_waiter(events: &[Event], table: &LockTable) -> Option<String> {
     events.iter().filter(|event| matches!(event.what, EventKind::Ended { .. })).find_map(|event| {
         let (view, waiters) = (table.view(&event.lock, table.now()), table.waiter_options(&event.lock));

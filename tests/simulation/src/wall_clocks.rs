@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::executor::{self, MS, Nanos, below, one_in};
 
-/// The right time at the start of a run, in milliseconds since 1970.
+/// The correct Unix time at the start of a run, in milliseconds.
 const FIRST_DAY_MS: u64 = 1_700_000_000_000;
 const ERROR_MS: i64 = 4_000;
 
@@ -20,7 +20,7 @@ thread_local! {
     static WRONG: Cell<Wrong> = const { Cell::new(Wrong::None) };
 }
 
-/// The right time, in milliseconds since 1970.
+/// The correct Unix time, in milliseconds.
 pub(crate) fn right_ms() -> u64 {
     FIRST_DAY_MS + executor::now() / MS
 }
@@ -34,7 +34,7 @@ pub(crate) fn shown_ms() -> u64 {
     })
 }
 
-/// No node can tell the right time then.
+/// Whether all wall clocks are ahead, in which case no node knows the correct time.
 pub(crate) fn are_all_ahead() -> bool {
     matches!(WRONG.get(), Wrong::All { by_ms: 1.. })
 }
@@ -43,7 +43,7 @@ pub(crate) fn correct_all() {
     WRONG.set(Wrong::None);
 }
 
-/// Sets one node's clock again and again, or else all clocks once. From `until` on, all are right.
+/// Skews one node's clock up to three times, or else all clocks once. All clocks are correct again by `until`.
 pub(crate) async fn disturb(nodes: u64, until: Nanos) {
     let error_ms = || if one_in(3) { -ERROR_MS } else { ERROR_MS };
     let some_time =

@@ -16,7 +16,7 @@ use super::history::name;
 use super::network::Network;
 use super::runtime::SimRuntime;
 
-/// Their ids follow those of the clients and the probes.
+/// The watchers' ids, which come after the client and probe ids.
 pub(super) const WATCHERS: RangeInclusive<u64> = 1_900..=1_901;
 
 /// One update that a watcher received.
@@ -32,11 +32,11 @@ pub(crate) enum Received {
     },
 }
 
-/// What came over one connection.
+/// The updates that a watcher received over one connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Connected {
     pub(crate) node: NodeId,
-    /// When it was asked for.
+    /// When the watcher requested the stream.
     pub(crate) begun: Nanos,
     /// The event after which it resumed.
     pub(crate) since: u64,
@@ -55,7 +55,7 @@ pub(crate) struct Watching {
 
 pub(super) type SharedWatching = Arc<Mutex<Watching>>;
 
-/// One watches all locks, the other the first one.
+/// Starts two watchers: one for all locks, and one for lock 0.
 pub(super) fn spawn(world: &World) -> Vec<SharedWatching> {
     let prefixes = [String::new(), name(0).as_str().to_owned()];
     let spawned = WATCHERS.zip(prefixes).map(|(id, prefix)| {

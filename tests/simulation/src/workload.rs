@@ -9,7 +9,7 @@ pub(crate) enum Workload {
     InSessions,
     /// Several with one call.
     ManyAtOnce,
-    /// It holds one and waits for the next.
+    /// Nested: the client holds one lock while it waits for the next.
     OneByOne,
 }
 

@@ -1,4 +1,4 @@
-//! Seeds of the simulation.
+//! Runs the simulation with a set of seeds.
 
 use holdfast_simulation::{Plan, Profile, simulate};
 

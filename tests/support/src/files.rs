@@ -1,4 +1,4 @@
-//! Files of tests.
+//! File helpers for tests.
 
 use std::fs;
 use std::path::Path;

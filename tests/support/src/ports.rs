@@ -1,4 +1,4 @@
-//! Ports that must stay free while nobody listens on them.
+//! Reserves ports, so that they stay available while no server is listening.
 
 use std::net::{IpAddr, SocketAddr};
 

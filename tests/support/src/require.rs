@@ -1,4 +1,4 @@
-//! What a test does when the machine lacks a tool or a privilege: it fails in CI, and is a counted skip elsewhere.
+//! Handles a missing tool or privilege: the test fails in CI, and is skipped and reported elsewhere.
 
 use std::env;
 use std::fs::OpenOptions;

@@ -15,7 +15,7 @@ const WAITERS: usize = 50;
 const GONE_EVERY: usize = 5;
 const LONG_MS: u64 = 600_000;
 
-/// One of the clients that wait.
+/// A waiting client.
 struct Waiting {
     queue: usize,
     attempt: Attempt,
@@ -26,7 +26,7 @@ fn held_lock(number: usize) -> String {
     format!("held-{number:02}")
 }
 
-/// Who was granted, in order, for each queue.
+/// The owner and fence of each grant, in order, for each queue.
 type Order = Arc<Mutex<Vec<Vec<(String, u64)>>>>;
 
 #[tokio::test(flavor = "multi_thread")]

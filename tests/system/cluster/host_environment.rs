@@ -153,13 +153,13 @@ async fn foreign_otel_variables_do_not_prevent_a_start() {
             lone_node(Setup::nodes(1), &format!("export OTEL_EXPORTER_OTLP_ENDPOINT='{endpoint}'"), "").await;
         assert!(cluster.node(1).log().contains("OTEL_EXPORTER_OTLP_ENDPOINT is ignored"), "{endpoint}");
     }
-    // And those that the exporter itself reads.
+    // Variables that the exporter library reads must not prevent startup either.
     let args = vec!["--otlp-endpoint".into(), "http://127.0.0.1:1".into()];
     let others = "export OTEL_EXPORTER_OTLP_COMPRESSION=gzip OTEL_EXPORTER_OTLP_PROTOCOL=grpc OTEL_EXPORTER_OTLP_TIMEOUT=soon";
     lone_node(Setup { args, ..Setup::nodes(1) }, others, "").await;
 }
 
-/// Runs a command of the program against these nodes.
+/// Runs a `holdfast` command against these endpoints.
 async fn run(endpoints: &str, args: &[&str]) -> Output {
     Command::new(holdfast()).args(args).env("HOLDFAST_ENDPOINTS", endpoints).output().await.unwrap()
 }

@@ -28,7 +28,7 @@ async fn wait_for_health_reason(node: &Node, words: &str) {
 async fn an_extended_initial_cluster_bootstraps_no_second_cluster() {
     let cluster = Setup::nodes(3).make();
     let [first, second, third] = cluster.nodes() else { unreachable!() };
-    // One node alone, which is grown to three by its configuration.
+    // An operator tries to grow a single node to three just by changing its configuration.
     let alone = node_on_new_addresses(&cluster, 1, first.data_dir(), &[]);
     alone.start();
     alone.ready(PATIENCE).await;

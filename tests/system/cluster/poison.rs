@@ -61,7 +61,8 @@ async fn hold(replica: &NodeReplica, lock: &LockName, key: AttemptKey) {
         .delivered();
 }
 
-/// The rules rely on keys being different at different locks. This renews a hold whose key also waits for `kept`.
+/// The state machine assumes that attempt keys differ between locks. This violates that by renewing a hold whose key also
+/// waits for `kept`.
 async fn propose_poison(replica: NodeReplica) {
     let key = AttemptKey([1; 16]);
     let lock = LockName::new("poison").unwrap();
@@ -111,7 +112,7 @@ async fn a_table_that_a_panic_has_left_half_changed_cannot_be_read() {
     hold(&replica, &LockName::new("kept").unwrap(), AttemptKey([3; 16])).await;
     let why = tokio::select! {
         why = replica.failed() => why,
-        // The call that waits may read the table, and panic too.
+        // The pending call may read the lock table and panic too.
         _ = AssertUnwindSafe(propose_poison(replica.clone())).catch_unwind() => replica.failed().await,
     };
     assert!(why.contains("--skip-entries"), "{why}");
@@ -130,7 +131,7 @@ fn a_poison_entry_is_skipped_and_no_hold_is_lost() {
         tokio::select! {
             _ = eventually(PATIENCE, "a node names the entry", async || advice(&cluster)) => {}
             () = async {
-                // The table of node 3 panics too, perhaps first.
+                // Node 3's state machine panics too, possibly before the others.
                 let _ = AssertUnwindSafe(propose_poison(replica)).catch_unwind().await;
                 std::future::pending().await
             } => {}

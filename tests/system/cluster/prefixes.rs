@@ -1,4 +1,4 @@
-//! Two clusters that divide the names, with the commands of docs/operate/several-clusters.md.
+//! Two clusters that split the lock namespace, using the commands in docs/operate/several-clusters.md.
 
 use std::process::Output;
 

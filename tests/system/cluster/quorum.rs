@@ -150,7 +150,7 @@ const TTL_MS: u64 = 5_000;
 /// What a holder knows by its own clock.
 enum Held {
     Still,
-    /// It was told that the lease is over; it had relied on the lock until then.
+    /// The holder learned that its lease had expired. It relied on the lock until this time.
     Until(Instant),
 }
 

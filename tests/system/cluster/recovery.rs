@@ -1,4 +1,4 @@
-//! A cluster of one from what a single node has, after the majority was lost for good.
+//! Recovering a single-node cluster from one survivor after the majority is permanently lost.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -89,7 +89,7 @@ async fn recover_makes_a_cluster_of_one_that_refuses_the_old_members() {
     client.release(&alice).await.unwrap().ok();
     assert!(waiting.await.unwrap() > fresh);
 
-    // The old ones come back all the same: they are another cluster, and change nothing here.
+    // The lost nodes return anyway. They form a separate cluster and do not affect the recovered one.
     lost.iter().for_each(|id| cluster.node(*id).start());
     cluster.leader_among(&lost).await;
     eventually(PATIENCE, "the old members are refused", async || {
@@ -105,7 +105,7 @@ async fn recover_makes_a_cluster_of_one_that_refuses_the_old_members() {
     assert!(client.renew(&bob).await.unwrap().ok().fence() > fresh);
 }
 
-/// Bob has kept his place.
+/// Waits until the node shows Bob in the queue.
 async fn queue_of_node(cluster: &Cluster, node: u64) {
     eventually(PATIENCE, "bob waits", async || {
         let lock = cluster.client(node).lock("db").await.ok()?;
@@ -142,7 +142,7 @@ async fn recover_is_refused_while_another_voter_answers() {
     let after = cluster.status(others[0]).await.unwrap();
     assert_eq!((after.leader_id(), after.term()), (view.leader_id(), view.term()));
 
-    // One that is frozen may go on at any time.
+    // A frozen node could resume at any time.
     cluster.node(others[0]).kill();
     cluster.node(others[1]).pause();
     let output = recover(&["--yes"]);

@@ -65,7 +65,7 @@ fn lock_of(client: usize, number: usize) -> String {
     format!("client-{client}-lock-{number}")
 }
 
-/// `HOLDFAST_TEST_ROUNDS` asks for more (docs/internals/testing.md).
+/// Set `HOLDFAST_TEST_ROUNDS` to run more rounds (docs/internals/testing.md).
 const ROUNDS_VARIABLE: &str = "HOLDFAST_TEST_ROUNDS";
 const ROUNDS_DEFAULT: usize = 50;
 
@@ -120,7 +120,7 @@ async fn acquire_and_release(
     held
 }
 
-/// Kills all nodes, the leader, or another one, in turn, while the clients are at work; and starts them again.
+/// Kills and restarts all nodes, the leader or a follower, depending on the round, while the clients are active.
 async fn crash(cluster: &Cluster, round: usize) {
     const AT_WORK: Duration = Duration::from_millis(50);
     let leader = cluster.leader().await;

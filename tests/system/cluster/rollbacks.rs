@@ -1,4 +1,4 @@
-//! Disk snapshots that come back: a rolled-back majority, and copies that are booted beside their cluster.
+//! Restored disk snapshots: a rolled-back majority, and cloned nodes that start while their cluster is running.
 
 use std::fs;
 use std::path::PathBuf;

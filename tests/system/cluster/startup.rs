@@ -8,7 +8,7 @@ use holdfast_tests::{Attempt, Cluster, LoopbackHost, Node, PATIENCE, Setup, even
 
 const LONG_MS: u64 = 600_000;
 
-/// A node with the id and folder of another one, on addresses of its own.
+/// Creates a node with this id and data directory on newly reserved addresses.
 pub(crate) fn node_on_new_addresses(cluster: &Cluster, id: u64, data_dir: &Path, more: &[&str]) -> Node {
     let addresses = LoopbackHost::choose().reserve(1).remove(0);
     let args = more.iter().map(ToString::to_string).collect();

@@ -172,7 +172,7 @@ async fn the_keys_of_version_3_work_at_every_step_of_an_upgrade() {
             ];
             let replies = node.redis().await.pipeline(&writes).await;
             assert!(!replies.to_string().contains('-'), "{name}: {replies}");
-            // An old program cannot be asked for its subscribers, and a count without them would be wrong.
+            // A node on the old version cannot report its subscribers, and a partial count would be wrong.
             let is_upgraded = node.id() < id;
             node.redis().await.ask("PUBSUB NUMSUB channel").await.has(if is_upgraded {
                 "-LOADING"
@@ -300,7 +300,7 @@ async fn rolling_upgrade(program: &str, from: u64) {
     })
     .await;
 
-    // The old program could not read these.
+    // The old version could not parse these policies.
     let tokens = format!("enforce = false\n[ci]\n{}", test_issuer::tokens_line("issuer", "ci"));
     let quota = format!("{tokens}\nmost = {{ key_bytes = 1000 }}");
     let changes = [

@@ -18,7 +18,7 @@ struct Candidate {
 }
 
 impl Candidate {
-    /// Its calls go to this node first.
+    /// Creates a candidate that sends its requests to this node first.
     fn new(cluster: &Cluster, owner: &'static str, node: usize) -> Self {
         Self { owner, token: new_token(), retrying: cluster.retrying_client(node) }
     }
@@ -88,7 +88,7 @@ async fn fifty_hand_overs_never_let_a_third_candidate_in() {
     cluster.equal_digests(&cluster.ids()).await;
 }
 
-/// The candidate is connected to a node that stays; the leader asks the node that is killed that moment.
+/// The candidate uses a surviving node. The election's leader sends its hand-over to the node that is being killed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hand_over_during_a_failover_happens_once() {
     let cluster = Cluster::start(3).await;

@@ -59,7 +59,7 @@ async fn a_minimum_hold_survives_a_release_and_a_full_restart() {
     let next = Attempt::at("db").owner("next").wait_ms(LONG_MS);
     cluster.retrying_client(1).acquire(&next).await.ok();
     assert!(asked.elapsed() >= left, "{:?} of {left:?}", asked.elapsed());
-    // What has taken effect is an ordinary release.
+    // Once the deferred release has taken effect, a retry gets an ordinary release response.
     assert!(cluster.retrying_client(2).release(&brief).await.ok().body.get("effective_in_ms").is_none());
 }
 

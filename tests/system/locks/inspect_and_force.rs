@@ -242,7 +242,7 @@ async fn a_blocked_waiter_is_explained_as_data_and_text() {
     assert!(done["why"].as_str().unwrap().contains("done for this period by alice"), "{done}");
 }
 
-/// What an operator does at a terminal: every number that is asked for has been shown before.
+/// The CLI's output shows an operator every value that `force-release` requires.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_listing_has_enough_to_force_release_a_hold() {
     let cluster = Cluster::start(3).await;

@@ -188,7 +188,6 @@ async fn a_paused_holder_is_stopped_by_its_fence() {
     }
 }
 
-/// Late, doubled and unknown calls, all at once.
 #[tokio::test(flavor = "multi_thread")]
 async fn late_duplicate_and_unknown_calls_are_refused() {
     const LOCKS: usize = 50;

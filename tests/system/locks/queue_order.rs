@@ -1,4 +1,4 @@
-//! First come, first served, over all nodes.
+//! Waiters are granted in FIFO order, whichever node they use.
 
 use std::sync::Arc;
 use std::time::Duration;

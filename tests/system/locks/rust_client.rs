@@ -74,7 +74,7 @@ async fn a_release_costs_a_few_commands_however_many_wait() {
     assert!(spent <= COMMANDS_A_GRANT * grants, "{spent} commands for {grants} grants");
 }
 
-/// Commands that were proposed at all nodes together.
+/// The total number of commands proposed across all nodes.
 async fn commands(cluster: &Cluster) -> u64 {
     let mut sum = 0;
     for node in cluster.nodes() {

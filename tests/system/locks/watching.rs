@@ -25,7 +25,7 @@ async fn next_event(watch: &mut Watch) -> (String, LockEvent) {
     }
 }
 
-/// All events up to the first one of a lock.
+/// Collects events up to the first event of the lock `last`.
 async fn until(watch: &mut Watch, last: &str) -> Vec<LockEvent> {
     let mut events = Vec::new();
     loop {
@@ -96,7 +96,7 @@ async fn a_watcher_that_changes_nodes_gets_events_once_and_in_order() {
         let node = hops.next().unwrap();
         let since = seen.last().copied().unwrap_or(0);
         let mut watch = client_of(&cluster, &[node]).watch("", Some(since));
-        // It has fallen behind, and is asked at once.
+        // Resume the lagging node and query it immediately.
         cluster.node(slow).resume();
         for _ in 0..5 {
             if seen.last() == Some(&(2 * ROUNDS)) {
@@ -182,7 +182,7 @@ async fn missing_events_cause_a_reset() {
     }
 }
 
-/// What a reset to this number says, whatever its words.
+/// Asserts that the watch is at `seq`, and returns the expected reset event.
 fn reset_of(seq: u64, watch: &mut Watch) -> holdfast_client::api::EventReset {
     assert_eq!(watch.seq(), Some(seq));
     holdfast_client::api::EventReset {

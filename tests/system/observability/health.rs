@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::storage::backups::run;
 use crate::storage::disk_full::SmallDisk;
 
-/// Waits for a status of this node whose health has these words.
+/// Waits until the health reported by this node contains `words`.
 async fn health_says(cluster: &Cluster, node: u64, words: &str) -> Value {
     eventually(PATIENCE, &format!("the health says {words}"), async || {
         Some(cluster.status(node).await?.0).filter(|status| status["health"].to_string().contains(words))

@@ -1,4 +1,4 @@
-//! What nodes write into their logs: lines that programs can read, with the request that they belong to.
+//! Structured logs and request ids.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ fn json_logs(nodes: usize, level: &str, args: &[&str]) -> Setup {
     setup
 }
 
-/// All lines of a log, each of which is an object.
+/// Parses each line of the node's log as a JSON object.
 fn lines(node: &Node) -> Vec<Value> {
     let log = node.log();
     let whole = log.rsplit_once('\n').map_or("", |(whole, _)| whole);
@@ -22,7 +22,7 @@ fn lines(node: &Node) -> Vec<Value> {
     parsed.map(|(line, value)| value.unwrap_or_else(|error| panic!("{error}: {line}"))).collect()
 }
 
-/// The line of a request, once it is there.
+/// Waits for the log line with this request id.
 async fn line_of(node: &Node, id: &str) -> Value {
     eventually(PATIENCE, &format!("request {id} is told of"), async || {
         lines(node).into_iter().find(|line| line["request_id"] == id)
@@ -105,7 +105,7 @@ async fn slow_requests_are_logged_with_their_steps_but_waits_are_not() {
         "{line}"
     );
     assert!(line["waited_ms"].as_u64().unwrap() >= 800, "{line}");
-    // No majority answers for a while: the entry cannot be committed.
+    // Pause the followers, so that the entry cannot be committed.
     for id in cluster.others(leader) {
         cluster.node(id).pause();
     }

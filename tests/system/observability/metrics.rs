@@ -19,14 +19,14 @@ async fn metrics_of(cluster: &Cluster, node: u64) -> String {
     cluster.client(node).get("/metrics").await.unwrap().ok().body.as_str().unwrap().to_owned()
 }
 
-/// The metrics of a text, each with its kind.
+/// The name and type of each metric in a scrape.
 fn families(text: &str) -> BTreeSet<(String, String)> {
     let lines = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let words = lines.map(|line| line.split_once(' ').unwrap());
     words.map(|(name, kind)| (name.to_owned(), kind.to_owned())).collect()
 }
 
-/// The rows of the documentation: a metric, and its kind.
+/// The name and type of each documented metric.
 fn documented() -> BTreeSet<(String, String)> {
     let documentation = documentation();
     let rows = documentation.lines().filter_map(|line| line.strip_prefix("| `"));
@@ -78,7 +78,7 @@ async fn prometheus_scrapes_lock_metrics_by_prefix() {
     let healths = targets["activeTargets"].as_array().unwrap().iter().map(|target| target["health"].clone());
     assert_eq!(healths.collect::<Vec<_>>(), ["up", "up", "up"], "{targets}");
 
-    // Held by one, refused to another, and waited for by two, one of whom gives up.
+    // One client holds the lock, another is rejected, and two wait, of which one gives up.
     let (first, second) = (Attempt::at("jobs/1"), Attempt::at("jobs/1").wait_ms(60_000));
     cluster.client(1).acquire(&first).await.unwrap().ok();
     assert_eq!(cluster.client(2).acquire(&Attempt::at("jobs/1")).await.unwrap().code(), "held");
@@ -92,7 +92,7 @@ async fn prometheus_scrapes_lock_metrics_by_prefix() {
     }
     cluster.client(2).release(&first).await.unwrap().ok();
     waiting.await.unwrap();
-    // One that nobody renews, and one that an operator ends.
+    // One lease expires, and an operator force-releases another lock.
     cluster.client(1).acquire(&Attempt::at("invoices/1").ttl_ms(200)).await.unwrap().ok();
     let forced = cluster.client(2).acquire(&Attempt::at("else")).await.unwrap().ok().fence();
     let force = json!({"fence": forced, "reason": "it hangs", "by": "olga"});
@@ -104,7 +104,7 @@ async fn prometheus_scrapes_lock_metrics_by_prefix() {
         ("sum(holdfast_lock_acquires_total{group=\"jobs/\",outcome=\"held\"})", 1.0),
         ("sum(holdfast_lock_acquires_total{group=\"jobs/\",outcome=\"wait_timeout\"})", 1.0),
         ("sum(holdfast_lock_acquires_total{group=\"other\",outcome=\"granted\"})", 1.0),
-        // Every node counts the whole cluster.
+        // Every node reports cluster-wide counts.
         ("count(holdfast_lock_endings_total{group=\"jobs/\",cause=\"released\"} == 1)", 3.0),
         ("count(holdfast_lock_endings_total{group=\"invoices/\",cause=\"expired\"} == 1)", 3.0),
         ("count(holdfast_lock_endings_total{group=\"other\",cause=\"forced\"} == 1)", 3.0),

@@ -10,7 +10,7 @@ use crate::observability::prometheus::{self, Prometheus, promtool};
 use crate::observability::promql::named_in;
 use crate::security::tls::Certs;
 
-/// What Prometheus itself adds to each series, and what it makes of a scrape.
+/// The labels that Prometheus adds to every series.
 const OF_PROMETHEUS: [&str; 2] = ["instance", "job"];
 
 fn file(name: &str) -> PathBuf {
@@ -164,7 +164,7 @@ async fn dashboard_and_alert_queries_use_existing_metrics() {
         check_query_metrics(&prometheus, rule["query"].as_str().unwrap()).await;
     }
     for query in queries(&dashboard()) {
-        // No snapshot is due yet: nothing can be shown of one.
+        // No snapshot has been taken yet, so this query has no data.
         if query.contains("holdfast_snapshot_age_seconds") {
             continue;
         }

@@ -1,4 +1,4 @@
-//! What the command line tells an operator, and what the operator does then.
+//! The CLI commands with which an operator diagnoses and fixes problems.
 
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 const LONG_MS: u64 = 600_000;
 
-/// The exit status and both outputs of a command line.
+/// The exit status, standard output and standard error of a command.
 pub(crate) struct Typed {
     pub(crate) status: i32,
     pub(crate) text: String,
@@ -30,7 +30,7 @@ pub(crate) async fn typed(endpoints: &str, line: &str) -> Typed {
     Typed { status: output.status.code().unwrap(), text }
 }
 
-/// The load of the command lines beside the nodes must not cause elections.
+/// Starts a cluster with long timeouts, so that CPU load from the CLI processes does not trigger elections.
 async fn three_nodes() -> Cluster {
     let args = ["--heartbeat-interval", "250ms", "--election-timeout", "2s"].map(String::from).into();
     Setup { args, ..Setup::nodes(3) }.start().await

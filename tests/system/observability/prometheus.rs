@@ -25,14 +25,14 @@ pub(crate) fn is_installed() -> bool {
 }
 
 impl Prometheus {
-    /// Starts one that scrapes all nodes of a cluster and follows these rules, and waits until it answers.
+    /// Starts a Prometheus that scrapes all nodes and evaluates these rules, and waits until it responds.
     pub(crate) async fn start(cluster: &Cluster, rules: &str) -> Self {
         let targets: Vec<_> =
             cluster.nodes().iter().map(|node| node.addresses().client.to_string()).collect();
         Self::scraping(&targets, "200ms", rules).await
     }
 
-    /// The same for the nodes at these addresses.
+    /// Like `start`, but scrapes these addresses.
     pub(crate) async fn scraping(targets: &[String], interval: &str, rules: &str) -> Self {
         let folder = TempDir::with_prefix("holdfast-prometheus-").unwrap();
         let config = format!(
@@ -58,7 +58,7 @@ impl Prometheus {
         prometheus
     }
 
-    /// What its API answers as `data`.
+    /// Calls the Prometheus API and returns the response's `data` field.
     pub(crate) async fn api(&self, path: &str) -> Value {
         self.client.get(&format!("/api/v1/{path}")).await.unwrap().ok().body["data"].clone()
     }

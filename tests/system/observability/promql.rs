@@ -10,7 +10,7 @@ const GROUPING: [&str; 6] = ["by", "without", "on", "ignoring", "group_left", "g
 /// The metrics and labels of a query.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Named {
-    /// Metrics, with the labels that are asked of each.
+    /// Each metric, with the labels that its selectors use.
     pub(crate) metrics: BTreeMap<String, BTreeSet<String>>,
     /// The grouping labels.
     pub(crate) grouping: BTreeSet<String>,

@@ -1,4 +1,4 @@
-//! A terminal for a program under test, and what one would see on its screen.
+//! A pseudo-terminal and screen emulator for a program under test.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -7,7 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::sync::{Arc, Mutex};
 
-/// The outer end of a pseudo-terminal. Its reader ends with the program and with this value.
+/// The master side of a pseudo-terminal. The reader thread exits once the program has exited and this value is dropped.
 pub(crate) struct Terminal {
     outside: File,
     inside: File,
@@ -52,7 +52,7 @@ impl Terminal {
             (self.outside.try_clone().unwrap(), self.output.clone(), self.screen.clone());
         std::thread::spawn(move || {
             let mut bytes = [0; 4096];
-            // The terminal is gone once nobody has its inner end any more.
+            // Reading stops once all descriptors of the slave side are closed.
             while let Ok(len @ 1..) = outside.read(&mut bytes) {
                 output.lock().unwrap().extend_from_slice(&bytes[..len]);
                 screen.lock().unwrap().take(&bytes[..len]);
@@ -106,7 +106,7 @@ impl Terminal {
         self.screen.lock().unwrap().text()
     }
 
-    /// Everything that was written to it.
+    /// The raw output written to the terminal so far.
     pub(crate) fn output(&self) -> String {
         String::from_utf8_lossy(&self.output.lock().unwrap()).into_owned()
     }

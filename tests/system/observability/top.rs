@@ -90,7 +90,7 @@ async fn top_follows_a_failover_and_restores_the_terminal() {
     terminal.type_in("p");
     shows(&terminal, |screen| !screen.contains("PAUSED"), "it goes on").await;
 
-    // Ctrl-Z gives the terminal back for a while.
+    // Ctrl-Z suspends the program and restores the terminal's modes.
     terminal.type_in("\x1a");
     eventually(PATIENCE, "it stops", async || (terminal.modes() == cooked).then_some(())).await;
     top.signal(libc::SIGCONT);

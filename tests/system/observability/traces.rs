@@ -75,7 +75,7 @@ impl Collector {
                 let take = service_fn(move |request| take(request, taken.clone(), bytes.clone()));
                 let (tls, http) = (tls.clone(), hyper::server::conn::http1::Builder::new());
                 connections.spawn(async move {
-                    // A node that ends cuts its connection.
+                    // Ignore errors, because a node drops its connection when it exits.
                     let _ = match tls {
                         Some(tls) => {
                             http.serve_connection(TokioIo::new(tls.accept(stream).await.unwrap()), take).await
@@ -92,7 +92,7 @@ impl Collector {
         self.spans.lock().unwrap().clone()
     }
 
-    /// The spans of a trace, once those of its request are there.
+    /// Waits until the request's spans have arrived, and returns all spans of the trace.
     async fn trace(&self, trace_id: &str) -> Vec<Sent> {
         eventually(Duration::from_secs(20), &format!("trace {trace_id} has come"), async || {
             let all = self.spans().into_iter();
@@ -129,7 +129,7 @@ fn hex(bytes: &[u8]) -> String {
 
 const PARENT: &str = "00f067aa0ba902b7";
 
-/// Acquires as the client of some trace.
+/// Sends an acquire request with this trace id in its `traceparent` header.
 async fn acquire(cluster: &Cluster, node: u64, attempt: &Attempt, trace_id: &str) -> u16 {
     let parent = format!("00-{trace_id}-{PARENT}-01");
     let headers =
@@ -227,7 +227,7 @@ async fn a_trace_has_a_span_for_each_step_of_a_request() {
 fn is_inside(inner: &Sent, outer: &Sent) {
     assert_eq!(inner.span.parent_span_id, outer.span.span_id, "{inner:#?}\n{outer:#?}");
     let (inner, outer) = (&inner.span, &outer.span);
-    // Each is measured by itself, on clocks that count in nanoseconds.
+    // The spans are timed independently, so allow a small difference.
     const SLACK_NS: u64 = 1_000_000;
     assert!(inner.start_time_unix_nano + SLACK_NS >= outer.start_time_unix_nano, "{inner:#?}\n{outer:#?}");
     assert!(inner.end_time_unix_nano <= outer.end_time_unix_nano + SLACK_NS, "{inner:#?}\n{outer:#?}");
@@ -269,7 +269,7 @@ async fn an_unreachable_collector_drops_spans_and_is_logged_once() {
         (told(&cluster.node(1).log()) > 0).then_some(())
     })
     .await;
-    // More than one batch: each of them fails.
+    // Produce several batches of spans, all of which fail to export.
     for _ in 0..1_500 {
         let answer = client.post("/v1/locks/db/acquire", &json!({}), Duration::ZERO).await.unwrap();
         slowest = slowest.max(answer.took);

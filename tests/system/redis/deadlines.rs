@@ -1,4 +1,4 @@
-//! Absolute deadlines and `TIME`. The simulation has the wrong wall clocks.
+//! Absolute deadlines and `TIME`. The simulation covers skewed wall clocks.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

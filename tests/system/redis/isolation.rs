@@ -10,7 +10,7 @@ use super::{metric_becomes, start};
 const HEAVY: &str = "holdfast_redis_heavy_commands_total";
 const KEYS: usize = 300;
 
-/// Runs a command on each of many keys in one transaction, which is heavy.
+/// Runs a command on many keys in one transaction, which the node classifies as heavy.
 async fn on_all_keys(redis: &mut RedisConnection, command: &str, expected: &str) {
     let commands: Vec<_> = (0..KEYS).map(|at| command.replace('#', &at.to_string())).collect();
     redis.ask("MULTI").await;
@@ -38,7 +38,8 @@ async fn large_renewals_pass_commands_that_overload_a_node_and_wait_for_a_frozen
     let replies = join_all(listers.iter_mut().map(RedisConnection::reply)).await;
     let count = |words| replies.iter().filter(|reply| reply.to_string().contains(words)).count() as u32;
     let overloaded = count("-LOADING This node is overloaded");
-    // Each of these has waited a second for the member. One after the other, four would have had their turn in time.
+    // Each "cannot be counted" reply took a one-second wait for the member. If the commands ran sequentially, only four
+    // would have started before the deadline.
     assert!(count("cannot be counted") > 4 && overloaded > 0, "{replies:?}");
     metric_becomes(node, r#"holdfast_overload_refusals_total{queue="heavy_commands"}"#, overloaded).await;
 }

@@ -1,4 +1,4 @@
-//! Messages between nodes.
+//! Pub/sub across nodes.
 
 use super::{connect_to_each, metric_becomes, start};
 

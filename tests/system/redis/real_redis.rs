@@ -1,4 +1,4 @@
-//! A Redis server of the test's own.
+//! A private Redis server for one test.
 
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;

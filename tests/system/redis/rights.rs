@@ -26,7 +26,7 @@ async fn secured(policy: &str) -> Secured {
     secured
 }
 
-/// The CA's directory contains no client certificate.
+/// Connects with this name's certificate. The name `ca` connects without a client certificate.
 pub(super) async fn with_certificate(secured: &Secured, name: &str) -> RedisConnection {
     connect(tls_config(secured, name), secured.cluster.node(1).redis_addr()).await.unwrap()
 }

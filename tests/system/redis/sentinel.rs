@@ -1,4 +1,4 @@
-//! What clients ask of a Sentinel.
+//! The Sentinel commands that clients use.
 
 use holdfast_tests::{Cluster, PATIENCE, RedisConnection, eventually};
 

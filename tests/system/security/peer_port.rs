@@ -35,7 +35,7 @@ fn getrandom_fill(bytes: &mut [u8]) {
     }
 }
 
-/// Sends bytes and waits until the other side closes; whatever it says is thrown away.
+/// Sends bytes and waits for the node to close the connection, discarding any response.
 async fn sent_and_closed(address: SocketAddr, bytes: Vec<u8>) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let _ = stream.write_all(&bytes).await; // It may be cut before it has sent everything.
@@ -69,7 +69,7 @@ async fn garbage_and_idle_connections_on_the_peer_port_are_harmless() {
             let renewed = cluster.client(node.id()).renew(&hold).await.unwrap().ok();
             assert!(renewed.took < Duration::from_secs(1), "{:?}", renewed.took);
         }
-        // Silent ones are closed, whether they hang up or not; connections to peers and clients come and go.
+        // The node must close the idle connections itself. The margin allows for changing peer and client connections.
         eventually(PATIENCE, "all foreign connections are closed", async || {
             (files_open(&cluster, node.id()).await < files_before + IDLE / 100).then_some(())
         })

@@ -38,7 +38,7 @@ impl Certs {
         ["--certs", self.path("node").to_str().unwrap(), "--tls", mode].map(String::from).into()
     }
 
-    /// `holdfast` with these words, in the CA's folder.
+    /// Builds a `holdfast` command with these arguments that runs in the CA's directory.
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new(holdfast());
         command.args(line.split(' ')).current_dir(self.0.path());
@@ -93,7 +93,7 @@ fn tool(certs: &Certs, program: &str, line: &str) -> Output {
     Command::new(program).args(line.split_whitespace()).current_dir(certs.path(".")).output().unwrap()
 }
 
-/// curl has another TLS library, and also shows certificates that our client would not load.
+/// Runs curl, which uses a different TLS library and can present certificates that our client would not load.
 fn curl(certs: &Certs, folder: Option<&str>, line: &str) -> Output {
     let shown =
         folder.map(|folder| format!("--cert {folder}/tls.crt --key {folder}/tls.key")).unwrap_or_default();
@@ -110,7 +110,7 @@ fn stdout_of(output: Output) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Waits until the text at a path has these words, and returns it.
+/// Waits until the response for `path` contains `words`, and returns its body.
 pub(crate) async fn shows(client: &Client, path: &str, words: &str) -> String {
     eventually(PATIENCE, &format!("{path} has {words:?}"), async || {
         client.get(path).await.ok()?.body.as_str().filter(|text| text.contains(words)).map(str::to_owned)

@@ -1,4 +1,4 @@
-//! Backups that are taken while a cluster serves, and the new clusters that are made of them.
+//! Online backups, and restoring new clusters from them.
 
 use std::fs;
 use std::os::unix::fs::{FileTypeExt, MetadataExt, chown, symlink};
@@ -19,7 +19,7 @@ use crate::storage::disk_full::SmallDisk;
 
 const LONG_MS: u64 = 600_000;
 
-/// Runs the program to its end.
+/// Runs `holdfast` and waits for it to exit.
 pub(crate) fn run(args: &[&str]) -> Output {
     Command::new(holdfast()).args(args).env_remove("HOLDFAST_ENDPOINTS").output().unwrap()
 }
@@ -49,7 +49,7 @@ fn restore(file: &Path, cluster: &Cluster, more: &[&str]) -> Vec<Value> {
     cluster.ids().into_iter().map(|id| restore_node(file, cluster, id, more)).collect()
 }
 
-/// Restores the backup on one node, whose folder is not there.
+/// Restores the backup on a node whose data directory does not exist yet.
 pub(crate) fn restore_node(file: &Path, cluster: &Cluster, id: u64, more: &[&str]) -> Value {
     let (list, folder) = (list_of(cluster), cluster.node(id).data_dir().to_str().unwrap().to_owned());
     let id = id.to_string();
@@ -148,7 +148,7 @@ async fn restore_keeps_holds_queues_and_sessions_and_raises_fences() {
     let path = format!("/v1/sessions/{session}");
     retrying.post(&format!("{path}/renew"), &json!({"token": token}), Duration::ZERO).await.ok();
     assert_eq!(retrying.get(&path).await.ok().body["holds"], json!(["in session"]));
-    // Carol comes back before Bob, and is behind him all the same.
+    // Carol reconnects before Bob, but stays behind him in the queue.
     let mut waiting = Vec::new();
     for (who, node) in [(&carol, 1), (&bob, 2)] {
         let (retrying, attempt) = (new.retrying_client(node), who.clone());
@@ -276,7 +276,7 @@ async fn a_backup_can_go_to_pipes_devices_and_symlinks() {
     let (place, url) = (cluster.folder(), cluster.client(1).url().to_owned());
     let is_whole = |file: &Path| check_file(file).is_ok_and(|summary| summary.header.node == 1);
 
-    // Standard output, under each of its names: the summary goes to standard error.
+    // When the backup goes to standard output, the summary goes to standard error.
     for name in ["-", "/dev/stdout"] {
         let output = back_up(&url, Path::new(name));
         assert!(output.status.success(), "{name}: {}", error_of(&output));
@@ -306,7 +306,7 @@ async fn a_backup_can_go_to_pipes_devices_and_symlinks() {
     assert!(error_of(&output).contains("is not a complete backup"), "{}", error_of(&output));
 }
 
-/// The service could not open what belongs to root.
+/// The service user could not open files owned by root.
 #[tokio::test(flavor = "multi_thread")]
 async fn restore_and_recover_as_root_keep_the_directorys_owner() {
     const SERVICE: (u32, u32) = (4_711, 4_712);
@@ -430,7 +430,7 @@ async fn fill(cluster: &Cluster) {
     }
 }
 
-/// Asks for a backup, and reads nothing of it.
+/// Requests a backup without reading its contents.
 async fn ask_for_a_backup(cluster: &Cluster) -> TcpStream {
     let mut stream = TcpStream::connect(cluster.node(1).addresses().client).await.unwrap();
     stream.write_all(b"GET /v1/cluster/backup HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();

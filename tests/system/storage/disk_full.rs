@@ -41,7 +41,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily: the node's process may be ending.
+        // Unmount lazily, because the node may still be exiting.
         let _ = Command::new("umount").arg("-l").arg(&self.0).status();
     }
 }
@@ -211,7 +211,7 @@ async fn a_node_that_starts_on_a_full_disk_serves_once_there_is_room() {
         node.log().contains("the disk is full").then_some(())
     })
     .await;
-    // Clients need not wait for that, because the node stays up and reports that it is unavailable.
+    // Meanwhile the node stays up and tells clients that it is unavailable.
     assert_eq!(client.get("/livez").await.unwrap().status, 200);
     assert_eq!(client.renew(&hold).await.unwrap().code(), "no_leader");
     let mut redis = node.redis().await;

@@ -74,7 +74,7 @@ fn successes_after_their_sync(events: &[Event], lock: &str) -> usize {
 
 /// Kind and flags of a frame that answers a request for a vote; see `docs/internals/peer-protocol.md`.
 const VOTE_ANSWER: [u8; 2] = [2, 1];
-/// Begin and kind of the log's record of a vote.
+/// The magic bytes and record kind of a vote in the log.
 const VOTE_RECORD: [u8; 3] = [b'H', b'R', 2];
 /// The offset of the kind and flags in a frame.
 const FRAME_KIND_AT: usize = 12;

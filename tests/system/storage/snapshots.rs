@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 
 const LOCKS: usize = 1_000;
 const CLIENTS: usize = 64;
-/// `HOLDFAST_TEST_OPERATIONS` asks for more (docs/internals/testing.md).
+/// Set `HOLDFAST_TEST_OPERATIONS` to run more operations (docs/internals/testing.md).
 const OPERATIONS_VARIABLE: &str = "HOLDFAST_TEST_OPERATIONS";
 const OPERATIONS_DEFAULT: usize = 36_000;
 const FOLDER_BYTES_MAX: u64 = 256 << 20;

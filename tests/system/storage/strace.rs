@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use holdfast_tests::{Node, PATIENCE, eventually};
 
-/// One thing that strace saw.
+/// A write or sync recorded by strace.
 #[derive(Clone, Debug)]
 pub(crate) enum Event {
     /// Bytes were handed to the kernel; `to` is a path, or the two ends of a connection.
@@ -44,7 +44,7 @@ impl Trace {
     /// Detaches from the node and parses the trace.
     pub(crate) fn end(mut self) -> Vec<Event> {
         let pid = i32::try_from(self.strace.id()).unwrap();
-        // SAFETY: the call takes two numbers; the child has not been waited for, so that the number is its own.
+        // SAFETY: `kill` takes no pointers. The child has not been reaped, so its pid cannot have been reused.
         unsafe { libc::kill(pid, libc::SIGINT) };
         self.strace.wait().unwrap();
         parse(&fs::read_to_string(&self.output).unwrap())
@@ -91,16 +91,16 @@ fn parse(text: &str) -> Vec<Event> {
     events
 }
 
-/// `fdatasync(9<\x2f\x74…>)`: what stands between the angle brackets, decoded where it is encoded.
+/// Extracts and decodes the text between the angle brackets of a call like `fdatasync(9<\x2f\x74…>)`.
 fn descriptor(call: &str) -> String {
     let inner = call.split_once('<').map_or("", |(_, rest)| rest);
-    // Connections have an arrow in them; paths are in hexadecimal and have no bracket.
+    // A socket's description contains `->`, so the first `>` may not be the end. Paths are hex-encoded.
     let end = inner.find(">)").or_else(|| inner.find(">, ")).unwrap_or(inner.len());
     let text = &inner[..end];
     if text.starts_with("\\x") { String::from_utf8_lossy(&unhex(text)).into_owned() } else { text.to_owned() }
 }
 
-/// All buffers of a call, one after the other.
+/// Concatenates all buffers of a system call.
 fn bytes_of(call: &str) -> Vec<u8> {
     call.split('"').skip(1).step_by(2).flat_map(unhex).collect()
 }

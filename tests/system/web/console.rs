@@ -21,7 +21,7 @@ const LONG_MS: u64 = 600_000;
 const END_HOLD: &str = "[data-action=endHold]";
 const END_WAIT: &str = "[data-action=endWait]";
 
-/// The load of a browser beside the nodes must not cause elections.
+/// Uses long timeouts, so that CPU load from the browser does not trigger elections.
 fn three_nodes() -> Setup {
     let args = ["--heartbeat-interval", "250ms", "--election-timeout", "2s"].map(String::from).into();
     Setup { args, ..Setup::nodes(3) }

@@ -1,4 +1,4 @@
-//! Load balancers in front of a cluster, with the lines that docs/operate/load-balancer.md has for them.
+//! Load balancers in front of a cluster, configured as in docs/operate/load-balancer.md.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use test_support::require_program;
 /// The required number of consecutive successes, which is enough to reach each node several times.
 const CALLS: usize = 30;
 
-/// Blocks of code of the page, by their language.
+/// The page's code blocks in this language.
 fn blocks(language: &str) -> Vec<String> {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/load-balancer.md");
     let page = fs::read_to_string(page).unwrap();
@@ -37,7 +37,7 @@ impl Nodes {
         Self { cluster, unready }
     }
 
-    /// The lines of the page with the addresses of these nodes, and `at` as the place where clients are served.
+    /// Substitutes these nodes' addresses and the listen address `at` into the documented configuration.
     fn fill_in(&self, lines: &str, at: SocketAddr) -> String {
         let nodes = [self.unready.node(1), self.cluster.node(1), self.cluster.node(2)];
         let filled = nodes.iter().zip(1..).fold(lines.to_owned(), |lines, (node, id)| {
@@ -64,9 +64,9 @@ impl Balancer {
         Self { process: command.spawn().unwrap(), client: Client::new(format!("http://{at}")), folder }
     }
 
-    /// Whether a call gets through to a node that serves; the name has a slash.
+    /// Whether an acquire and a release succeed through the load balancer, for a lock name that contains a slash.
     async fn serves(&self) -> bool {
-        // The release may go to the node that is not ready: then the lease ends soon.
+        // Use a short TTL, because the release may go to the node that is not ready.
         let attempt = Attempt::at("jobs/nightly").ttl_ms(1_000);
         let acquired = self.client.acquire(&attempt).await;
         acquired.is_ok_and(|answer| answer.is_ok())

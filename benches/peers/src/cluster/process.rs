@@ -48,7 +48,7 @@ impl Process {
     /// Sends SIGKILL and waits for the exit.
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended by itself.
+            // The process may already have exited.
             let _ = child.kill();
             let _ = child.wait();
         }

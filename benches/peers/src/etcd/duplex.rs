@@ -1,4 +1,4 @@
-//! A call that streams both ways and stays open.
+//! A long-lived bidirectional gRPC stream.
 
 use futures_util::stream;
 use holdfast_bench::TargetError;

@@ -13,7 +13,7 @@ use crate::placement::select_nodes;
 pub(crate) struct Members(Arc<[String]>);
 
 impl Members {
-    /// Takes the cluster with these client URLs, such as `http://127.0.0.1:2379`.
+    /// Selects members by `placement` from these client URLs, such as `http://127.0.0.1:2379`.
     pub(crate) async fn open(urls: &[String], placement: Placement) -> Result<Self, TargetError> {
         select_nodes(urls, placement, leads).await.map(Self)
     }

@@ -46,7 +46,7 @@ pub(crate) struct LeaseKeepAliveRequest {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct LeaseKeepAliveResponse {
-    /// What is left of the lease, in seconds; 0 if it is over.
+    /// The remaining TTL in seconds, or 0 if the lease has expired.
     #[prost(int64, tag = "3")]
     pub(crate) ttl: i64,
 }
@@ -138,12 +138,12 @@ impl From<Request> for RequestOp {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ResponseOp {
-    /// None for an operation whose answer says nothing.
+    /// `None` unless the operation was a range request.
     #[prost(message, optional, tag = "1")]
     pub(crate) range: Option<RangeResponse>,
 }
 
-/// What a key's create revision is compared with. Zero: there is no such key.
+/// A condition on a key's create revision. Revision zero means that the key does not exist.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Compare {
     /// `CREATE`.
@@ -156,7 +156,7 @@ pub(crate) struct Compare {
 }
 
 impl Compare {
-    /// True if the key was created at this revision, and is still the same.
+    /// A condition that holds if the key was created at this revision and has not been deleted since.
     pub(crate) fn created_at(key: Vec<u8>, revision: i64) -> Self {
         Self { target: 1, key, create_revision: Some(revision) }
     }

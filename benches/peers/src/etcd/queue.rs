@@ -18,7 +18,7 @@ pub(crate) struct Held {
     pub(crate) revision: i64,
 }
 
-/// One client's place in a queue, one at a time.
+/// A client's state for waiting on locks. It waits in one queue at a time.
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     /// Opened by the first wait; all later ones share it.
@@ -98,7 +98,7 @@ async fn before(rpc: &Rpc, name: &str, revision: i64) -> Result<Option<(KeyValue
     Ok(answer.kvs.into_iter().next().map(|key| (key, seen_at)))
 }
 
-/// One key of all that begin with the lock's name and a slash.
+/// Builds a range request for at most one key with the prefix `NAME/`.
 fn all_of(name: &str) -> RangeRequest {
     RangeRequest {
         key: format!("{name}/").into_bytes(),

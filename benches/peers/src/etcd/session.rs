@@ -1,4 +1,4 @@
-//! A connection with the lease that keeps its client's locks.
+//! A connection, and the lease to which the client's locks are attached.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ impl Session {
         Ok(Self { rpc, lease, keep_alive: None })
     }
 
-    /// Keeps the lease alive once.
+    /// Sends one keep-alive for the lease.
     pub(crate) async fn renew(&mut self) -> Result<(), TargetError> {
         let request = LeaseKeepAliveRequest { id: self.lease };
         let answer = match &mut self.keep_alive {
@@ -36,7 +36,7 @@ impl Session {
         };
         if answer.ttl > 0 { Ok(()) } else { Err(TargetError::Refused("the lease is over".into())) }
     }
-    /// Reads a key that is there, linearizably: that is the default.
+    /// Reads an existing key. Reads in etcd are linearizable by default.
     pub(crate) async fn read(&self, key: Vec<u8>) -> Result<(), TargetError> {
         let answer = self.rpc.range(RangeRequest { key, ..RangeRequest::default() }).await?;
         if answer.kvs.is_empty() { Err(TargetError::Refused("the key is gone".into())) } else { Ok(()) }

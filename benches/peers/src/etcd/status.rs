@@ -1,4 +1,4 @@
-//! gRPC's status as an error of a target.
+//! Converts a gRPC status to a `TargetError`.
 
 use holdfast_bench::TargetError;
 use tonic::{Code, Status};

@@ -1,4 +1,4 @@
-//! Transactions: a key that is put if it is absent, and deleted if it is still the same.
+//! Locks built on etcd transactions: create the key if it is absent, and delete it if its create revision is unchanged.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::proto::{Compare, DeleteRangeRequest, PutRequest, Request, TxnRequest}
 use super::queue::{Held, Queue};
 use super::session::Session;
 
-/// An etcd cluster whose clients use transactions, and watches where they wait.
+/// An etcd cluster whose clients lock with transactions and wait with watches.
 #[derive(Clone, Debug)]
 pub(crate) struct EtcdTransactions(pub(crate) Members);
 
@@ -26,7 +26,6 @@ impl Target for EtcdTransactions {
     }
 }
 
-/// One client.
 #[derive(Debug)]
 pub(crate) struct TransactionClient {
     session: Session,

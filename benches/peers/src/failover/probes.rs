@@ -99,7 +99,7 @@ impl Results {
             && recent.chain([now]).all(|at| at.duration_since(std::mem::replace(&mut last, at)) < GAP)
     }
 
-    /// The longest time without a grant that was not over at `moment`, until `now`.
+    /// The longest gap between grants that ended after `moment`. A gap that is still open counts until `now`.
     pub(super) fn longest_gap_ms(&self, moment: Instant, now: Instant) -> u64 {
         let ends = self.grants.iter().skip(1).copied().chain([now]);
         let gaps = self.grants.iter().zip(ends).filter(|(_, end)| *end >= moment);

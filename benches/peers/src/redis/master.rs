@@ -35,7 +35,7 @@ pub(super) struct Master {
     outgoing: Vec<u8>,
     incoming: BytesMut,
     parser: ReplyParser,
-    /// The replies that are not read yet. A call that was dropped leaves some.
+    /// The number of unread replies. A cancelled call can leave some behind.
     unread: usize,
     /// The hashes of the scripts.
     extend: String,
@@ -158,7 +158,7 @@ fn succeeded(request: Request, reply: &Reply, value: &str) -> bool {
     }
 }
 
-/// Identifies one holder. It is counted, like the tokens for HTTP.
+/// Returns a unique value that identifies a holder. Like the HTTP tokens, it comes from a counter.
 pub(super) fn value() -> String {
     static COUNT: AtomicU64 = AtomicU64::new(0);
     format!("{:032x}", COUNT.fetch_add(1, Ordering::Relaxed))

@@ -27,7 +27,6 @@ impl Target for Pipelined {
     }
 }
 
-/// One client.
 #[derive(Debug)]
 pub(crate) struct PipelinedClient {
     master: Master,

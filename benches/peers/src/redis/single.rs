@@ -1,4 +1,4 @@
-//! One server.
+//! Locks on a single Redis server, one command at a time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,7 +42,6 @@ impl Target for Redis {
     }
 }
 
-/// One client.
 #[derive(Debug)]
 pub(crate) struct SingleClient {
     master: Master,

@@ -105,7 +105,7 @@ async fn renew(mut client: HoldfastClient, first: Duration, end: Instant) -> Res
     Ok(latencies_us)
 }
 
-/// Acquires locks whose leases are all over at `end`.
+/// Acquires locks whose leases all expire at `end`.
 async fn acquire_until(target: &Arc<Holdfast>, count: usize, end: Instant) -> Result<(), RunError> {
     let next = AtomicUsize::new(0);
     let next = &next;

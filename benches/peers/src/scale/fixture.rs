@@ -39,7 +39,7 @@ impl Fixture {
         leader(&self.cluster).await
     }
 
-    /// Measures the pairs of 64 clients. Returns rate and p99 as a table shows them.
+    /// Measures acquire/release pairs with 64 clients. Returns the throughput and p99 latency, formatted for a table.
     pub(super) async fn pairs(&self) -> Result<String, RunError> {
         let load = Load::new(Workload::Pairs, 64, Placement::Leader);
         let plan = load.plan(self.schedule.warm_up_seconds, self.schedule.seconds);
@@ -62,7 +62,7 @@ impl Fixture {
         self.cluster.holdfast(placement).await.map(Arc::new)
     }
 
-    /// The end of a row's name.
+    /// The suffix for a row label if the cluster uses TLS.
     pub(super) fn with_tls(&self) -> &'static str {
         if self.cluster.system == System::HoldfastTls { " with TLS" } else { "" }
     }

@@ -9,7 +9,7 @@ use crate::error::RunError;
 use crate::markdown::number;
 use crate::record::Record;
 
-/// More than the store has room for.
+/// More ended holds than the history store can keep.
 const ENDINGS: usize = 500_000;
 const LOCKS_PER_CALL: usize = 64;
 /// The endings are spread over this many groups of locks.

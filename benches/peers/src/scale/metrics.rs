@@ -3,7 +3,7 @@
 use holdfast_bench::TargetError;
 use holdfast_bench::holdfast::get;
 
-/// The value of one series, written as it is in the answer, labels included; 0 while there is none.
+/// Returns the value of a series, or 0 if it is absent. `series` must include the labels exactly as the node prints them.
 pub(super) async fn value(url: &str, series: &str) -> Result<f64, TargetError> {
     let answer = get(url, "/metrics", &Default::default()).await?;
     let value = find(&String::from_utf8_lossy(&answer), series);

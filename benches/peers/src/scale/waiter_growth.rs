@@ -33,7 +33,7 @@ pub(super) async fn run(fixture: &Fixture, record: &mut Record) -> Result<(), Ru
     let locks = hold_locks(fixture).await?;
     let (mut tasks, mut senders, mut waiters, mut grown) = (Tasks::new(), Vec::new(), 0, 0);
     for size in SIZES.map(|size| fixture.count(size)) {
-        // The pairs between the two steps leave memory behind, which does not count.
+        // Exclude the memory left over from the acquire/release load between the two steps.
         let (start, before, added) = (Instant::now(), fixture.resident()?, size - waiters);
         while waiters < size {
             let url = &fixture.cluster.urls[senders.len() % fixture.cluster.urls.len()];

@@ -20,7 +20,7 @@ use crate::record::Record;
 
 const LOCKS: usize = 1_000;
 const WAITERS: usize = 50_000;
-/// The longest that a request may ask for.
+/// The longest wait that the API allows.
 pub(super) const WAIT: Duration = Duration::from_secs(600);
 const TTL: Duration = Duration::from_secs(3_600);
 /// Idle CPU time is measured for this long.

@@ -15,7 +15,7 @@ use crate::placement::select_nodes;
 pub(crate) struct Ensemble(Arc<[String]>);
 
 impl Ensemble {
-    /// Takes the servers with these addresses, such as `127.0.0.1:2181`.
+    /// Selects servers by `placement` from these addresses, such as `127.0.0.1:2181`.
     pub(crate) async fn open(addresses: &[String], placement: Placement) -> Result<Self, TargetError> {
         select_nodes(addresses, placement, leads).await.map(Self)
     }

@@ -1,4 +1,4 @@
-//! The bare ephemeral node: whoever creates it has the lock.
+//! A lock as a single ephemeral znode: the client that creates it holds the lock.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use zookeeper_client::{Acls, Client, CreateMode, Error};
 
 use super::ensemble::{Ensemble, failed, read, renew};
 
-/// Servers whose clients create and delete a node. Where they wait, all of them watch it.
+/// A ZooKeeper ensemble whose clients lock by creating a znode. All waiters watch that znode.
 #[derive(Clone, Debug)]
 pub(crate) struct ZookeeperNode(pub(crate) Ensemble);
 
@@ -27,7 +27,6 @@ impl Target for ZookeeperNode {
     }
 }
 
-/// One client.
 #[derive(Debug)]
 pub(crate) struct NodeClient {
     session: Client,

@@ -1,4 +1,4 @@
-//! What a fence in the protected row promises.
+//! Tests fencing with a fence column in the protected row.
 
 use std::sync::Barrier;
 
@@ -38,7 +38,7 @@ pub(crate) fn an_update_under_the_condition_of_its_fence_changes_no_row_for_an_o
     assert_eq!(connection.numbers("SELECT fence FROM reports WHERE body = 'c'"), [5]);
 }
 
-/// Two holders update one row, again and again, each with the fence of its turn.
+/// Two holders repeatedly race to update one row, each with its own fence.
 pub(crate) fn the_older_of_two_updates_at_once_never_lands_on_the_newer_one(store: &dyn Store) {
     let setup = &mut *fenced_reports(store);
     let start = Barrier::new(2);

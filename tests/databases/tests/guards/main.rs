@@ -1,4 +1,4 @@
-//! What the fence guards in `guards/` promise, on real databases and on an object store.
+//! Tests the fence guards in `guards/` on real databases and on an object store.
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "the test runner shows what a failed test said")]
 

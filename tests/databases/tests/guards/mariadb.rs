@@ -1,4 +1,4 @@
-//! The promises on MariaDB, through its command line client.
+//! Runs the guard tests on MariaDB, through its command line client.
 
 use std::io::{BufRead, BufReader, PipeReader, Write};
 use std::process::{Child, ChildStdin, Stdio};
@@ -8,8 +8,8 @@ use private_databases::PrivateMariadb;
 use crate::promises;
 use crate::store::{Connection, Refusal, Store, TABLES, Value};
 
-/// How a session is set up. With isolated snapshots, the default of later versions, a row that has changed since the
-/// transaction first read is an error.
+/// The isolation settings to test. With snapshot isolation, the default in later versions, locking a row that has changed
+/// since the transaction's first read is an error.
 const LEVELS: [&str; 5] = [
     "SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED",
     "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED",
@@ -127,7 +127,7 @@ impl Session {
         Self { client, statements, said: BufReader::new(said) }
     }
 
-    /// Runs one statement. Returns the lines it has led to, and the number of rows it has changed.
+    /// Runs one statement. Returns its output lines and the number of affected rows.
     fn ask(&mut self, sql: &str) -> (Vec<String>, i64) {
         let statements = self.statements.as_mut().unwrap();
         write!(statements, "{};\nSELECT CONCAT('rows ', ROW_COUNT());\n", sql.replace('\n', " ")).unwrap();
@@ -184,7 +184,7 @@ fn refusal(error: &str) -> Refusal {
     let is_any = |marks: &[&str]| marks.iter().any(|mark| place.contains(mark));
     match () {
         () if is_any(&["(STALE)"]) => Refusal::Stale(message.to_owned()),
-        // A deadlock; a row that has changed since the snapshot.
+        // Retry after a deadlock, or if a row has changed since the snapshot.
         () if is_any(&["(40001)", "ERROR 1020 "]) => Refusal::Again,
         () => Refusal::Other(error.to_owned()),
     }

@@ -1,4 +1,4 @@
-//! An object store small enough to read: GET and conditional PUT over HTTP, objects in memory.
+//! A minimal in-memory object store with GET and conditional PUT over HTTP.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -25,7 +25,7 @@ struct Shared {
     gate: Mutex<Option<(Sender<()>, Receiver<()>)>>,
 }
 
-/// What the caller may do at a store that answers like S3. It never has `s3:ListBucket`.
+/// The caller's permissions when the store emulates S3. They never include `s3:ListBucket`.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum S3Rights {
     GetAndPut,
@@ -87,7 +87,7 @@ impl ObjectStore {
         objects.get(&format!("/{name}")).map(|body| String::from_utf8(body.clone()).unwrap())
     }
 
-    /// Holds the next PUT, before its condition is looked at.
+    /// Pauses the next PUT before its precondition is checked.
     pub(crate) fn hold_the_next_put(&self) -> Gate {
         let (arrives, arrived) = mpsc::channel();
         let (_held, goes_on) = mpsc::channel();

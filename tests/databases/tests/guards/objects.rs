@@ -1,4 +1,4 @@
-//! What `guards/object-write` promises.
+//! Tests `guards/object-write`.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};

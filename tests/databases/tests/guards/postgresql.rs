@@ -1,4 +1,4 @@
-//! The promises on PostgreSQL.
+//! Runs the guard tests on PostgreSQL.
 
 use postgres::error::SqlState;
 use postgres::types::ToSql;
@@ -22,7 +22,7 @@ fn postgresql_keeps_the_promises_at_every_isolation_level() {
     }
 }
 
-/// What matters of the guard of version 0.2.0: it has no `search_path` of its own.
+/// Makes the guard behave as in version 0.2.0, which did not set its own `search_path`.
 const UNBIND: &str = "ALTER FUNCTION holdfast_guard RESET search_path";
 
 #[test]

@@ -1,4 +1,4 @@
-//! What the guard of a transaction promises, and the list of all promises.
+//! Tests of the transaction guard, and the list of tests that run on every database.
 
 use crate::store::{Refusal, Store, Value, assert_stale, write};
 use crate::{in_the_row, races};
@@ -13,7 +13,7 @@ macro_rules! promises {
     ($($promise:path,)*) => { &[$((stringify!($promise), $promise)),*] };
 }
 
-/// Every promise.
+/// The tests that run on every database.
 pub(crate) const ALL: &[Promise] = promises! {
     a_stale_fence_is_refused_and_its_transaction_changes_nothing,
     one_holder_writes_many_times_until_a_newer_one_takes_over,
@@ -72,7 +72,7 @@ fn fences_in_the_store_compare_as_numbers_up_to_the_last_one(store: &dyn Store) 
     }
 }
 
-/// Names are compared byte by byte, up to the longest one.
+/// Lock names are compared byte by byte, even at the maximum length.
 fn fences_of_locks_with_similar_names_are_apart(store: &dyn Store) {
     let connection = &mut *store.connect();
     let long = "é".repeat(256);

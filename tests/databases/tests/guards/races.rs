@@ -1,4 +1,4 @@
-//! What holds when two holders write at the same time.
+//! Tests concurrent writes by two holders.
 
 use std::sync::{Barrier, mpsc};
 

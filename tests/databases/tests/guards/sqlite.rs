@@ -1,4 +1,4 @@
-//! The promises on SQLite.
+//! Runs the guard tests on SQLite.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;

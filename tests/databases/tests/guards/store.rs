@@ -1,6 +1,6 @@
 //! The database interface that the guard tests use.
 
-/// A database with the guards in it, and the tables that the promises write to.
+/// A database with the guards and the test tables installed.
 pub(crate) trait Store: Sync {
     /// Opens a connection of its own.
     fn connect(&self) -> Box<dyn Connection>;
@@ -8,7 +8,7 @@ pub(crate) trait Store: Sync {
     /// Runs a file of statements as a user would.
     fn script(&self, sql: &str);
 
-    /// The file of the guards.
+    /// The SQL source of the guards.
     fn guards(&self) -> &'static str;
 
     /// The statement that begins a transaction.
@@ -20,14 +20,14 @@ pub(crate) trait Store: Sync {
 
 /// A connection: one transaction at a time.
 pub(crate) trait Connection: Send {
-    /// Runs one statement with values for `$1`, `$2`, …; tells how many rows it has changed.
+    /// Runs one statement with values for `$1`, `$2`, …, and returns the number of affected rows.
     fn run(&mut self, sql: &str, values: &[Value<'_>]) -> Result<u64, Refusal>;
 
-    /// The first column of what a query finds.
+    /// Runs a query and returns its first column.
     fn numbers(&mut self, sql: &str) -> Vec<i64>;
 }
 
-/// A value of a statement.
+/// A statement parameter.
 #[derive(Clone, Copy)]
 pub(crate) enum Value<'a> {
     Text(&'a str),
@@ -37,15 +37,15 @@ pub(crate) enum Value<'a> {
 /// Why a statement was not carried out.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// By a guard, with its message.
+    /// A guard rejected the fence with this message.
     Stale(String),
     /// The transaction conflicted with another, and must be rolled back and retried.
     Again,
-    /// For another reason.
+    /// Any other error.
     Other(String),
 }
 
-/// What the promises write to.
+/// The tables that the tests write to.
 pub(crate) const TABLES: &str = "
     CREATE TABLE written (round BIGINT NOT NULL, fence BIGINT NOT NULL);
     CREATE TABLE last_writes (round BIGINT PRIMARY KEY, fence BIGINT NOT NULL);
@@ -90,7 +90,7 @@ fn try_write(
     Ok(())
 }
 
-/// Fails unless a guard has refused it.
+/// Asserts that a guard rejected the fence as stale.
 #[track_caller]
 pub(crate) fn assert_stale<T: std::fmt::Debug>(ruling: Result<T, Refusal>) {
     match ruling {

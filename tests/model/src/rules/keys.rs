@@ -37,7 +37,7 @@ pub(crate) struct Take {
 pub(super) struct Staged {
     pub(super) keys: BTreeMap<Key, StoredKey>,
     pub(super) last_fence: u64,
-    /// Each write, with the cause with which it ends a take.
+    /// Each write, with the cause to report if the write ends a Redis lock.
     pub(super) writes: Vec<(Key, Option<StoredKey>, Cause)>,
 }
 
@@ -173,7 +173,7 @@ impl Model {
         Some(())
     }
 
-    /// Makes the writes, and then serves the waiters of the names whose keys have gone.
+    /// Applies the staged writes, then grants the locks that the deleted keys were blocking.
     pub(super) fn commit(&mut self, staged: &Staged) {
         self.fence = staged.last_fence;
         for (key, stored, cause) in &staged.writes {
@@ -184,7 +184,7 @@ impl Model {
                 continue;
             }
             self.end_take(key, former, *cause);
-            // The event shows the TTL that a later step gives the same take.
+            // If a later step changes the TTL of the same Redis lock, the event reports that TTL.
             let last = staged.keys.get(key).filter(|last| last.fence() == fence);
             if let Some(stored) = last.or(stored.as_ref()) {
                 self.begin_take(key, stored);

@@ -9,7 +9,7 @@ use crate::rules::cycles::Party;
 use crate::rules::{Attempt, Model, State, TOMBSTONE_TTL_MS, rejection_for};
 
 impl Model {
-    /// The live attempts that this one belongs together with, itself included, in their order.
+    /// The indexes of all live parts of the same attempt, in order, including `at` itself.
     pub(crate) fn parts_of(&self, at: usize) -> Vec<usize> {
         let many = self.attempts[at].many;
         let live = (0..self.attempts.len()).filter(|other| self.attempts[*other].deadline().is_some());
@@ -24,7 +24,7 @@ impl Model {
         self.parts_of(at)[0]
     }
 
-    /// Ends what an attempt holds or waits for, one after the other.
+    /// Ends each hold or wait of an attempt, in order.
     pub(crate) fn end_all(&mut self, at: usize, cause: Cause) {
         let keys: Vec<_> = self.parts_of(at).iter().map(|part| self.attempts[*part].asked.key).collect();
         for key in keys {
@@ -219,7 +219,7 @@ impl Model {
         })
     }
 
-    /// The places that a command refers to, or how the attempt ended if there are none.
+    /// The listed parts, or else all live parts. If there are none, the error says how the attempt ended.
     fn target_places(
         &self,
         many: &AttemptKey,

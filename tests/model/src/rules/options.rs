@@ -67,7 +67,7 @@ impl Model {
         let lock = of_delay.or(of_period).expect("one of them ends first").clone();
         self.delays.retain(|delay| delay.lock != lock || delay.until > first);
         self.done.retain(|done| done.lock != lock || done.until > first);
-        // A period keeps nobody out, but a waiter may have become absent.
+        // A period does not block grants, but a waiter may have become absent.
         self.grant_next(&lock);
         true
     }

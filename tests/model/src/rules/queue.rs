@@ -31,7 +31,7 @@ impl Model {
                 }
                 for (nth, part) in parts.iter().enumerate() {
                     if nth > 0 {
-                        self.attempts[*part].origins.clear(); // The first one is claimed for all.
+                        self.attempts[*part].origins.clear(); // Claiming the first part claims all parts.
                     }
                     self.grant_waiter(*part, nth == 0);
                     if self.attempts[*part].many.is_some() {

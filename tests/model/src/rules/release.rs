@@ -194,7 +194,7 @@ impl Model {
                 let State::Holds(rest) = &mut self.attempts[first].state else { panic!("it is a hold") };
                 rest.unclaimed_wait = if was_first { hold.unclaimed_wait } else { rest.unclaimed_wait };
                 if let Some((_, until)) = &mut rest.unclaimed_wait {
-                    *until = self.now; // Nothing to go back to.
+                    *until = self.now; // The wait can no longer resume.
                 }
             }
             Some(rest) => self.mark_claimed(rest),

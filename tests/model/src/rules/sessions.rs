@@ -17,7 +17,7 @@ pub(crate) struct Session {
     pub(crate) owner: Owner,
     pub(crate) ttl: Ttl,
     pub(crate) deadline: u64,
-    /// How it ended, how much it held then, and when.
+    /// Why the session ended, how many holds it had, and when it ended.
     ended: Option<(Cause, u64, u64)>,
 }
 
@@ -117,7 +117,7 @@ impl Model {
         Ok(Answer::SessionEnded { released })
     }
 
-    /// Ends its waits, then its holds, and only then grants the locks.
+    /// Ends the session's waits, then its holds, and only then grants the locks.
     pub(crate) fn close_session(&mut self, id: SessionId, cause: Cause) -> u64 {
         let live = self.attempts.iter().filter(|a| a.session == Some(id) && a.deadline().is_some());
         let mut its: Vec<_> =
@@ -137,7 +137,7 @@ impl Model {
         released
     }
 
-    /// Its deadline and its number.
+    /// The deadline and number of the session that expires first.
     pub(crate) fn first_due_session(&self) -> Option<(u64, u64)> {
         let live = self.sessions.iter().filter(|session| session.lives());
         live.map(|session| (session.deadline, session.id.0)).min()

@@ -1,4 +1,4 @@
-//! Transactions in the model: which are committed, which have a conflict, and which are repetitions.
+//! Transactions in the model: commits, conflicts and duplicates.
 
 use holdfast_core::keys::{CallId, Key, Proposal, Transaction, TransactionId, Verdict};
 use holdfast_core::{Answer, Outcome, Owner, QuotaKind, Rejection};
@@ -7,7 +7,7 @@ use crate::rules::Model;
 use crate::rules::keys::{Staged, bytes_of, takes_of};
 
 const RESERVATION_MS: u64 = 1_000;
-/// The most that a release may add beyond a quota.
+/// The maximum number of bytes that a release may add beyond a quota.
 const RELEASE_BYTES_MAX: u64 = 4_096;
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ struct Reservation {
 }
 
 impl Transactions {
-    /// Whether it was committed. None if it is new, and its node may still wait for it.
+    /// Whether the transaction was committed. `None` if it is undecided and its node may still be waiting for it.
     fn decision(&self, id: &TransactionId) -> Option<bool> {
         let mut of_node = self.decided.iter().filter(|(other, _)| other.call.node == id.call.node);
         let place = (id.call.boot, id.number);

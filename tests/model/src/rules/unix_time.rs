@@ -4,9 +4,9 @@ use holdfast_core::{Answer, Outcome};
 
 use crate::rules::Model;
 
-/// A wall clock that differs by no more than this from the last one is not recorded.
+/// A wall clock reading is only recorded if it differs from the expected time by more than this.
 const DRIFT_MS: u64 = 1_000;
-/// A time that is ahead slows down this long after its correction.
+/// If Unix time is ahead, it starts running at half speed this long after the correction.
 const SLOWS_AFTER_MS: u64 = 600;
 
 #[derive(Default)]

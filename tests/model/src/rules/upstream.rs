@@ -1,4 +1,4 @@
-//! The move from Redis in the model. It leaves out the server, the traffic and the record of a take-over, on which no outcome depends.
+//! The migration from Redis in the model. The server, traffic and take-over record are omitted: no outcome depends on them.
 
 use holdfast_core::keys::{Author, Step, Verdict};
 use holdfast_core::upstream::{Phase, Transition, UpstreamChange};

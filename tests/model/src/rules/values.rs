@@ -59,7 +59,7 @@ impl Plain {
         Some(value)
     }
 
-    /// What it counts towards a quota.
+    /// The size of the value, as counted towards a quota.
     pub(crate) fn bytes(&self) -> usize {
         if self.kind == Kind::String {
             return self.items[0].name.len();

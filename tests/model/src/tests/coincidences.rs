@@ -1,4 +1,4 @@
-//! The table against the model, at coincidences that random scripts seldom meet.
+//! Compares the lock table with the model in edge cases that random scripts rarely reach.
 
 use holdfast_core::{
     Acquire, AcquireWithOptions, AttemptKey, Batch, ClusterTime, EventKind, HoldOptions, LockTable, Metadata,

@@ -1,4 +1,4 @@
-//! A committed draft equals its commands, run one after the other: with stale drafts, repetitions, expiry and snapshots.
+//! Committing a draft is equivalent to running its commands serially, despite stale drafts, retries, expiry and snapshots.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,14 +15,14 @@ use proptest::test_runner::RngSeed;
 use crate::rules::values::{Item, Kind, Plain};
 use crate::tests::script::transactions::change;
 
-/// Runs commands at once, without drafts.
+/// Runs commands directly, without drafts.
 #[derive(Clone, Debug, Default)]
 struct Serial {
     values: BTreeMap<u8, Plain>,
     deadlines: BTreeMap<u8, u64>,
 }
 
-/// Reads a key, and then changes it if it has a change.
+/// A key to read, and an optional change to apply to it afterwards.
 type Command = (u8, Option<Change>);
 /// What each command has read, and whether its change was accepted.
 type Replies = Vec<(Option<Plain>, bool)>;

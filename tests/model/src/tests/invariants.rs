@@ -23,7 +23,7 @@ pub(crate) struct Invariants {
     holds: BTreeMap<Fence, (LockName, KnownHold)>,
     permits_out: BTreeMap<LockName, u64>,
     delayed_until: BTreeMap<LockName, ClusterTime>,
-    /// How many hold each lock and how many wait for it, counted by events.
+    /// The number of holders and waiters of each lock, derived from events.
     occupancy: BTreeMap<LockName, (i64, i64)>,
 }
 
@@ -85,7 +85,7 @@ impl Invariants {
             let view = table.view(&name, table.now());
             let shares: Vec<_> = view.holders.iter().map(|holder| holder.share).collect();
             let is_of_one_kind = match view.limit {
-                // A take is exclusive, although its waiters may ask for permits.
+                // A Redis lock is exclusive, although its waiters may request permits.
                 Some(_) if table.takes().from(name.as_str()).any(|take| take.lock() == name) => {
                     shares.len() == 1
                 }
@@ -164,7 +164,7 @@ impl Invariants {
             self.follow_grant(key, outcome, now);
         }
         // A hold that was released early stays until its minimum, regardless of its lease. A transaction may have changed
-        // the TTL of a take.
+        // the TTL of a Redis lock.
         for (fence, (lock, reported)) in &mut self.holds {
             let holders = table.view(lock, now).holders;
             let is_take = reported.key == AttemptKey::of_take(*fence);
@@ -177,7 +177,7 @@ impl Invariants {
         for outcome in &applied.outcomes {
             let Ok(Answer::GrantedMany(grant)) = outcome else { continue };
             for (lock, fence) in &grant.fences {
-                // Each has a deadline of its own; the answer has the first one.
+                // Each hold has its own deadline, but the response only reports the earliest.
                 let holders = table.view(lock, now).holders;
                 let Some(holder) = holders.iter().find(|holder| holder.fence == *fence) else { continue };
                 if let Some((_, reported)) = self.holds.get_mut(fence) {

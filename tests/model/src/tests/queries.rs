@@ -6,7 +6,8 @@ use crate::rules::keys::StoredKey;
 use crate::rules::{Model, State};
 
 impl Model {
-    /// The leader may or may not wake up when such a waiter's node becomes absent. Nothing follows from that.
+    /// Whether a key blocks any waiter. If so, the leader may or may not wake up when that waiter's node becomes
+    /// absent. Neither has any effect, so the next deadline is not compared.
     pub(crate) fn has_waiter_behind_key(&self) -> bool {
         self.keys.keys().any(|key| self.waiters(&key.display_name()).next().is_some())
     }

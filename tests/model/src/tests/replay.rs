@@ -1,4 +1,4 @@
-//! Replicas: one from the start, one that replays the bytes of the log, and one that comes in with a snapshot.
+//! Compares three replicas: one applies batches directly, one replays the encoded log, and one restores a snapshot.
 
 use holdfast_core::{
     Answer, Batch, BatchEncoder, ClusterVersion, EncodedOp, LockTable, Outcome, SnapshotReader, VersionRange,

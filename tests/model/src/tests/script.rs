@@ -41,11 +41,11 @@ pub(crate) enum When {
     After(u64),
     /// An offset from the next deadline, in milliseconds.
     Deadline(i64),
-    /// With a stamp in the past.
+    /// With a timestamp this many milliseconds in the past.
     Before(u64),
 }
 
-/// Which attempt: a lock and a person, who has one token for it.
+/// Identifies an attempt by lock and person. Each person has one token per lock.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target {
     lock: usize,
@@ -73,12 +73,12 @@ pub(crate) enum Action {
         who: Target,
         done: bool,
     },
-    /// None: by the attempt's newest call.
+    /// An `origin` of `None` means the attempt's most recent request.
     Abandon {
         who: Target,
         origin: Option<Origin>,
     },
-    /// `back` 0 is the lock's grant in force, n the n-th last grant of all.
+    /// `back` selects the grant: 0 is the lock's current grant, and n is the n-th most recent grant of any lock.
     Unclaim {
         lock: usize,
         back: u64,
@@ -102,7 +102,7 @@ pub(crate) enum Action {
         who: Target,
         value: usize,
     },
-    /// To a person; the last number is somebody who never waits.
+    /// Hands the lock over to a person. The highest number stands for an owner that never waits.
     HandOver {
         who: Target,
         to: usize,
@@ -114,7 +114,7 @@ pub(crate) enum Action {
         origin: Origin,
         conflict: usize,
     },
-    /// `named`: the locks, else all that the attempt holds.
+    /// With `named`, the request lists the locks. Otherwise it renews all locks of the attempt.
     RenewMany {
         targets: ManyTarget,
         named: bool,
@@ -124,7 +124,7 @@ pub(crate) enum Action {
         targets: ManyTarget,
         named: bool,
     },
-    /// `conflict`: with another TTL than the person's own.
+    /// With `conflict`, the request uses a different TTL from the person's usual one.
     OpenSession {
         person: usize,
         conflict: bool,
@@ -143,7 +143,7 @@ pub(crate) enum Action {
     RecordWallClock {
         unix_ms: u64,
     },
-    /// An import has the steps of this transaction.
+    /// A transition of the migration from Redis. An import uses the steps of the given transaction.
     Move {
         choice: usize,
         import: transactions::Planned,
@@ -158,7 +158,7 @@ pub(crate) enum Action {
         replaces: u64,
         text: usize,
     },
-    /// The cluster owns all names but that of `foreign`, if that is a lock. `age` is that of the replaced revision.
+    /// The cluster owns every name except lock number `foreign`, if it exists. `age` is how old the replaced revision is.
     SetPrefixes {
         foreign: usize,
         age: u64,
@@ -173,11 +173,11 @@ pub(crate) enum Action {
         session: SessionUse,
         unseen: Option<u64>,
     },
-    /// The caller is left out at version 1, as a node does it.
+    /// Runs an action as a caller. At cluster version 1 the caller is omitted, as on a real node.
     AsCaller(Caller, Box<Action>),
 }
 
-/// Some of the locks, in some order, and a person, who has the same token for them as for each alone.
+/// Identifies a multi-lock attempt: an ordered subset of the locks, and a person, who reuses their single-lock token.
 #[derive(Clone, Debug)]
 pub(crate) struct ManyTarget {
     locks: Vec<usize>,
@@ -218,7 +218,7 @@ impl ManyTarget {
     }
 }
 
-/// The last session of a person, and whose token is shown for it.
+/// Refers to the latest session of person `of`, using the token of person `by`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SessionUse {
     of: usize,
@@ -303,7 +303,7 @@ fn key(lock: usize, person: usize) -> AttemptKey {
     AttemptKey([(lock * 16 + person) as u8; 16])
 }
 
-/// `back` 0 is the lock's grant in force, n the n-th last grant of all.
+/// The fence of the lock's current grant if `back` is 0, or else of the `back`-th most recent grant of any lock.
 fn recent(model: &Model, lock: usize, back: u64) -> Fence {
     let current = model.holders(&lock_name(lock)).last().map_or(0, |(_, hold)| hold.fence);
     Fence(if back == 0 { current } else { (model.fence + 1).saturating_sub(back) })

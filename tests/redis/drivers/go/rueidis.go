@@ -22,7 +22,7 @@ func openRueidislock(s settings) steps {
 		ClientOption: client,
 		KeyValidity:  s.ttl,
 		KeyMajority:  1,
-		// It is the timeout of a take, and also a waiter's pause.
+		// This is both the acquire timeout and a waiter's retry interval.
 		TryNextAfter: min(s.timeout, 5*time.Second),
 	}))
 	var release context.CancelFunc

@@ -67,7 +67,7 @@ final class RedissonLocks {
 
   private static Map<String, Step> fenced(RFencedLock lock) {
     return Map.of(
-        // Without arguments it waits for the lock, also at Redis.
+        // Without arguments, tryLockAndGetToken blocks until the lock is free, even on real Redis.
         "take", () -> lock.tryLockAndGetToken(0, SECONDS) != null,
         "wait", () -> lock.lockAndGetToken() != null,
         "fence", lock::getToken,

@@ -28,7 +28,7 @@ final class SpringLocks {
   static LettuceConnectionFactory connect(Client client) {
     var options = LettuceClientConfiguration.builder().clientResources(LettuceLock.RESOURCES);
     if (client.hasSentinels()) {
-      // Only then does Lettuce listen to the Sentinels' announcements.
+      // Lettuce subscribes to Sentinel notifications only if readFrom is set.
       options.readFrom(ReadFrom.UPSTREAM);
     }
     var servers = LettuceConnectionFactory.createRedisConfiguration(LettuceLock.uri(client));

@@ -65,7 +65,7 @@ struct Tally {
 /// Planted bugs are thread-local, so each thread must call this.
 fn plant_if_asked(options: &Options) {
     if let Some(bug) = &options.bug {
-        plant(bug); // Whether there is such a bug was found out before.
+        plant(bug); // The name was validated earlier.
     }
 }
 

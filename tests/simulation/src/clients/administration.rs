@@ -33,7 +33,8 @@ impl Client {
         self.propose(move || ForceEndSession { id, last_ticket, by: by.clone() }).await;
     }
 
-    /// The second change succeeds in the end, and its revision keeps out a late copy of the first.
+    /// Briefly marks a lock as foreign. The reset is retried until it succeeds, and the revision check then rejects any
+    /// delayed duplicate of the first change.
     async fn disown_for_a_while(&self, lock: u64) {
         let prefix = Prefix::parse(name(lock).as_str()).expect("a name is a prefix");
         let all = Prefix::parse("lock-").expect("it is short");
@@ -71,7 +72,7 @@ impl Client {
         self.ask(&self.unrecorded_call(Duration::ZERO), CALL_TIMEOUT, propose).await.unwrap_or(false)
     }
 
-    /// A call that has no line in the history of the locks.
+    /// A call that is not recorded in the lock history.
     pub(super) fn unrecorded_call(&self, wait: Duration) -> Call {
         Call { node: self.any_node(), wait, lines: 0..0, is_doubled: AtomicBool::new(false) }
     }

@@ -1,4 +1,4 @@
-//! A client's end of a connection with a call on it.
+//! The client's end of a connection that carries one request.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use crate::executor::{self, WORLD, true_sleep};
 use crate::network::Network;
 
-/// The FIN of a closed connection is retransmitted this often.
+/// The maximum number of times that a closed connection sends its FIN.
 const FIN_TRIES: u64 = 40;
 const FIN_AGAIN: Duration = Duration::from_millis(200);
 

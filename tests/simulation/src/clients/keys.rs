@@ -13,11 +13,11 @@ use crate::history::{label, name};
 use crate::key_history::{Deadline, KeyAction, KeyHistory, KeyRecord, KeyResult};
 use crate::wall_clocks;
 
-/// A Unix time counts as right within this many milliseconds. A leader's clock runs up to 2.5 % fast here.
+/// The tolerance for the cluster's Unix time. A simulated leader's clock runs up to 2.5 % fast.
 const TIME_ERROR_MAX_MS: u64 = 750;
 
 impl Client {
-    /// Uses keys until this time, then reads the increments once more, and waits until the time is right.
+    /// Runs the workload until `until`, then reads the increments again and waits for the cluster's Unix time to be correct.
     pub(crate) async fn use_keys(mut self, history: KeyHistory, locks: u64, until: Nanos) {
         while now() < until {
             let (lock, token) = (below(locks), label(&self.new_attempt()));
@@ -26,7 +26,7 @@ impl Client {
                 1 => drop(self.call_keys(&history, KeyAction::Get { lock }).await),
                 2..5 => {
                     let counted = self.call_keys(&history, KeyAction::Increment { token }).await;
-                    // A count shows that the cluster is at version 3.
+                    // A successful increment proves that the cluster is at version 3 or later.
                     match matches!(counted, KeyResult::Count(_)).then(|| below(10)) {
                         Some(0) => self.administer(lock).await,
                         Some(1..4) => drop(self.call_keys(&history, KeyAction::ReadTime).await),
@@ -113,7 +113,7 @@ impl Client {
         // The node does not know that the network has copied a forwarded call. That copy may still be committed.
         let is_doubled = self.network.with(|links| links.doubled.last().is_some_and(|at| *at >= invoked));
         if result == KeyResult::NotDone && is_doubled {
-            return result; // Its record stays unknown.
+            return result; // The recorded outcome stays unknown.
         }
         let record = &mut history.lock().expect("one thread").records[at];
         (record.returned, record.result) = (now(), result.clone());

@@ -1,4 +1,4 @@
-//! Clients that keep several locks, and places in queues, with one session.
+//! Clients that hold and wait for several locks within one session.
 
 use std::sync::Mutex;
 

@@ -173,8 +173,8 @@ impl Client {
         }
     }
 
-    /// What a holder does until it releases, vanishes or lets its lease run out. Once it is late it releases. Every other time
-    /// it does not believe that it has lost the lock, and renews again.
+    /// Holds the lock until the client releases it, disappears or lets the lease expire. After `until`, the client always
+    /// releases. It sometimes ignores a failed renewal and renews again.
     async fn hold(&self, spec: AttemptSpec, until: Nanos) {
         if one_in(25) && now() < until {
             return pause_ms(1_000 + below(4_000)).await; // The client goes silent.

@@ -1,4 +1,4 @@
-//! Clients that increment one key, and now and then move it to the other store.
+//! Clients that increment one key, and occasionally migrate it between the upstream Redis and the cluster.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -39,7 +39,7 @@ impl Client {
             let old = old.clone();
             async move { SimRuntime::timeout(NODE_TIMEOUT, Box::pin(old.switch(&replica))).await.is_ok() }
         };
-        let _ = self.ask(&self.unrecorded_call(CALL_TIMEOUT), CALL_TIMEOUT, switch).await; // Only the counts are judged.
+        let _ = self.ask(&self.unrecorded_call(CALL_TIMEOUT), CALL_TIMEOUT, switch).await; // Only counts are checked.
     }
 
     async fn call_store(&self, history: &KeyHistory, old: OldRedis, action: KeyAction) -> KeyResult {

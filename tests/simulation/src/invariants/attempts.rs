@@ -76,7 +76,7 @@ impl<'a> Asked<'a> {
         asked
     }
 
-    /// The session that is to keep an attempt.
+    /// The session that an attempt was requested in, if any.
     pub(crate) fn session_of(&self, key: &AttemptKey) -> Option<SessionId> {
         self.sessions.get(key).copied()
     }
@@ -86,7 +86,7 @@ impl<'a> Asked<'a> {
         self.options.get(key).copied().unwrap_or_default()
     }
 
-    /// The attempts that a session is to keep.
+    /// The attempts that were requested in a session.
     pub(crate) fn kept_by(&self, session: SessionId) -> Vec<AttemptKey> {
         self.sessions.iter().filter(|(_, id)| **id == session).map(|(key, _)| *key).collect()
     }

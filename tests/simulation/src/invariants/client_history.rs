@@ -11,7 +11,7 @@ use super::Violation;
 use crate::executor::Nanos;
 use crate::history::{Action, CallRecord, CallResult, is_part, label, name};
 
-/// The history's clock is the true one; those of the nodes run within 2.5 % of it.
+/// The history uses true time. The nodes' clocks drift from it by at most 2.5 %.
 const CLOCK_ERROR_PPM: u32 = 26_000;
 
 pub(crate) fn check(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Violation> {
@@ -28,12 +28,12 @@ fn header() -> Header {
     Header { clock_error_ppm: CLOCK_ERROR_PPM, ..Header::of_one_clock("simulated") }
 }
 
-/// The lines of the history, in the order in which things were written down.
+/// Converts the call records to the checker's history entries, sorted by time.
 fn entries(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Entry> {
     let mut entries = vec![(0, Entry::Fault(Mark { at_ns: 0, text: "faults".into() }))];
     let hand_overs = lines.iter().filter(|line| line.action == Action::HandOver);
     let handed_over: BTreeSet<u64> = hand_overs.map(|line| line.lock).collect();
-    // The history does not know of waits that are ended by force.
+    // The history format cannot represent the forced removal of a waiter.
     let told = lines.iter().filter(|line| line.action != Action::ForceLeave);
     for (id, line) in (1..).zip(told) {
         let is_doubled = doubled.iter().any(|at| (line.invoked..=line.returned).contains(at));
@@ -46,7 +46,7 @@ fn entries(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Entry> {
             if let Outcome::Ok(Answer::Seen { queue, .. }) = &mut outcome
                 && handed_over.contains(&line.lock)
             {
-                queue.clear(); // A leader that hands over passes the queue by.
+                queue.clear(); // A hand-over bypasses the queue order.
             }
             let complete = Complete { id, at_ns: line.returned, outcome };
             entries.push((line.returned, Entry::Complete(complete)));
@@ -56,7 +56,8 @@ fn entries(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Entry> {
     entries.into_iter().map(|(_, entry)| entry).collect()
 }
 
-/// A session that is renewed or ended says nothing of a hold that an operator may have ended before.
+/// Whether this record is a session renewal or end for a hold that an operator may already have force-released.
+/// The call's success then proves nothing about the hold.
 fn is_kept_unseen(line: &CallRecord, lines: &[CallRecord]) -> bool {
     let ((Action::RenewSession, CallResult::Granted(fence, ..))
     | (Action::EndSession, CallResult::Released(Some(fence)))) = (&line.action, &line.result)
@@ -122,7 +123,7 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
     let may_be_done_later = match line.action {
         Action::SetLimit(_) | Action::ForceRelease(_) => true, // The duplicate may succeed, whatever the original's outcome.
         Action::HandOver | Action::EndSession => matches!(line.result, CallResult::Refused(_)),
-        // A late copy queues the attempt again. A node follows its own retries, but does not know of this copy.
+        // A late duplicate queues the attempt again. A node tracks its own retries, but not network duplicates.
         Action::Acquire { wait_ms: 1.. } => {
             matches!(line.result, CallResult::WaitTimeout | CallResult::Refused(_))
         }
@@ -133,7 +134,7 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
     }
     match &line.result {
         CallResult::Granted(fence, expires_in_ms, slots) => {
-            // A maximum hold cuts leases.
+            // A maximum hold can shorten a lease.
             let is_cut = line.options.max_hold_ms().is_some();
             let is_anew = line.session.is_none() && line.action != Action::Proclaim && !is_cut;
             let ttl_ms = if is_anew { line.ttl_ms } else { *expires_in_ms };
@@ -199,7 +200,7 @@ fn refused(rejection: &Rejection) -> Outcome {
         Rejection::Held { holder: summary, .. } | Rejection::Delayed { holder: summary, .. } => {
             Outcome::Refused(Refusal { holder: summary.as_ref().map(holder), ..Code::Held.into() })
         }
-        // It says nothing of who holds the lock.
+        // These rejections reveal nothing about who holds the lock.
         Rejection::AlreadyDone { .. } | Rejection::QuotaFull { .. } => code(Code::InvalidArgument),
         Rejection::LeaseExpired => code(Code::LeaseExpired),
         Rejection::LeaseReleased | Rejection::HandedOver => code(Code::LeaseReleased),
@@ -259,7 +260,7 @@ mod tests {
         assert!(!check(&[told(1, 10), told(2, 500)], &[]).is_empty());
     }
 
-    /// A minimum hold keeps the lock from others after its release, and the holder hears no more of it.
+    /// A released lock stays held until its minimum hold ends, and the holder is not notified of that end.
     #[test]
     fn a_delayed_release_is_no_violation() {
         let options = holdfast_core::HoldOptions::new(0, 600, None, None).unwrap();
@@ -311,7 +312,7 @@ mod tests {
     #[test]
     fn an_acquire_that_was_refused_may_be_queued_by_a_copy_of_the_call() {
         let owner = Owner::new("refused").unwrap();
-        let attempt = AttemptKey(std::array::from_fn(|at| u8::from(at == 1))); // At this lock alone.
+        let attempt = AttemptKey(std::array::from_fn(|at| u8::from(at == 1))); // A single-lock attempt.
         let call = CallRecord { attempt, owner: owner.clone(), ..granted(1, Share::Exclusive, 0, 20) };
         let conflict = CallResult::Refused(Rejection::LimitConflict { limit: Some(3) });
         for result in [conflict, CallResult::Refused(Rejection::QueueFull), CallResult::WaitTimeout] {
@@ -344,7 +345,7 @@ mod tests {
     /// The end of a session is recorded as a release of each known hold.
     #[test]
     fn the_end_of_a_session_does_not_contradict_a_force_that_came_before_it() {
-        let attempt = AttemptKey(std::array::from_fn(|at| u8::from(at == 1))); // At this lock alone.
+        let attempt = AttemptKey(std::array::from_fn(|at| u8::from(at == 1))); // A single-lock attempt.
         let held = CallRecord { attempt, ..granted(1, Share::Exclusive, 7, 10) };
         let at = |at_ms: u64, action, result| CallRecord {
             action,

@@ -27,7 +27,7 @@ fn check_caught_up(journal: &Journal, watchers: &[Watching], last: u64) -> Vec<V
     behind.map(violation).collect()
 }
 
-/// Whether a watcher got all events that it asked for, up to an event.
+/// Whether a watcher has received all matching events up to sequence number `last`.
 pub(crate) fn is_caught_up(journal: &Journal, watching: &Watching, last: u64) -> bool {
     let wanted = journal.events().map(|(_, event)| event).filter(|event| is_wanted(event, &watching.prefix));
     wanted.take_while(|event| event.seq <= last).all(|event| event.seq <= watching.seq)
@@ -96,7 +96,7 @@ mod tests {
         Event { seq, ..event }
     }
 
-    /// Two entries, with three events and one.
+    /// A journal of two entries: the first has three events, and the second has one.
     fn happened() -> Journal {
         let first = vec![
             numbered(1, acquired(1, 1, false)),

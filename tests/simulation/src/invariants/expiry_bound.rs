@@ -17,7 +17,7 @@ const NAME: &str = "a lease lasts its time, and no longer than promised";
 const SILENCE_MS_MAX: u64 = 650;
 /// The rate of the slowest clock, in thousandths of true time.
 const SLOWEST_PER_MILLE: u64 = 975;
-/// Clock drift is small over this period.
+/// How far `delay_of_commit` looks ahead. Clock drift is small over this period.
 const BEHIND_MS_MAX: u64 = 2_000;
 /// One second, plus the commit latency with a slow disk and network.
 const GRACE: Nanos = 1_200 * MS;
@@ -193,7 +193,7 @@ mod tests {
         assert!(check(&journal(vec![begun, tick]))[0].what.contains("goes on 0 ms after its time"));
     }
 
-    /// Its lease was to last a second.
+    /// The hold's TTL is one second.
     #[test]
     fn a_releasing_hold_ends_with_its_minimum_hold_not_its_lease() {
         let found = |least_ms: u64, over_ms| {
@@ -216,7 +216,7 @@ mod tests {
         entries.push((4_000, vec![], vec![ended(1, 1, Cause::Expired)]));
         let mut journal = journal(entries);
         for entry in journal.entries.values_mut() {
-            entry.cluster_ms /= 4; // A clock that counts a quarter.
+            entry.cluster_ms /= 4; // The cluster clock runs at quarter speed.
         }
         assert!(check(&journal)[0].what.contains("later than promised"));
     }
@@ -224,7 +224,7 @@ mod tests {
     #[test]
     fn an_expiry_that_took_long_to_be_committed_is_excused() {
         let found = |behind: bool| {
-            // True time, and the leader's.
+            // Pairs of true time and the leader's cluster time.
             let mut times =
                 vec![(0, 0), (600, 600), (1_200, 900), (1_800, 910), (2_400, 920), (3_000, 1_100)];
             times.extend(behind.then_some((3_010, 3_005)));

@@ -57,13 +57,13 @@ fn cost_of_unclaimed(journal: &Journal, asked: &Asked<'_>, granted: &Entry, even
         *node == origin.node && (*from..*until).contains(&granted.first_at)
     };
     journal.downs.iter().find(|down| is_down(down))?;
-    // Its client may have come back elsewhere in the same entry.
+    // The waiter's client may have reconnected through another node in the same entry.
     if granted.ops.iter().any(|op| is_about(op, &event.key, asked)) {
         return None;
     }
     let (mut last, mut excused) = (granted.first_at, 0);
     for entry in journal.entries.range(granted.index + 1..).map(|(_, entry)| entry) {
-        // Or later.
+        // The client may also reconnect in a later entry, or the leader may change.
         if entry.term != granted.term || entry.ops.iter().any(|op| is_about(op, &event.key, asked)) {
             return None;
         }
@@ -96,10 +96,10 @@ fn longest_cost(journal: &Journal, asked: &Asked<'_>, lock: u64, healed: Nanos, 
     let (lock, boots) = (name(lock), last_boots(journal));
     let is_gone = |origin: Origin| boots.get(&origin.node).is_some_and(|last| origin.boot < *last);
     let within = |since: Nanos, at: Nanos| at.min(until).saturating_sub(since.max(healed + SETTLING));
-    // An earlier leader may have confirmed its grant, so only the lease can end it.
+    // Only the last term counts. An earlier leader may have confirmed a grant, which then lasts for its whole lease.
     let last_term = journal.entries.values().next_back().map(|entry| entry.term);
     let (mut longest, mut cost_since) = (0, None);
-    // Fences, by whether their holders are absent.
+    // The fences of absent holders, and of all other holders.
     let (mut gone, mut others) = (BTreeSet::new(), BTreeSet::new());
     // Waiters for several locks. A free lock may be reserved for one of them.
     let mut waiting_for_many = BTreeSet::new();
@@ -144,7 +144,7 @@ fn longest_cost(journal: &Journal, asked: &Asked<'_>, lock: u64, healed: Nanos, 
     longest
 }
 
-/// Whether the client of a grant was heard of in the entry that granted it, or later.
+/// Whether the granted attempt's client sent a request for it in the granting entry or a later one.
 fn asks_again(journal: &Journal, asked: &Asked<'_>, granted: &Entry, event: &Event) -> bool {
     let since = journal.entries.range(granted.index..).map(|(_, entry)| entry);
     since.flat_map(|entry| &entry.ops).any(|op| is_about(op, &event.key, asked))

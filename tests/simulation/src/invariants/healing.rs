@@ -1,4 +1,4 @@
-//! Once the faults are over, every waiter is served within the stated time, also for a lock that is new.
+//! After the faults end, every waiter must be granted its lock within the healing time, including for a new lock.
 
 use super::Violation;
 use crate::executor::MS;

@@ -154,7 +154,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         Op::ReleaseMany { key, named } => all(asked.parts(key, named.as_ref()), Kind::Release),
         Op::EndSession(session) => all(asked.kept_by(session.id), Kind::EndSession),
         Op::OpenSession { .. }
-        // Its lines are those of what it was known to keep then: none is about the call itself.
+        // A session renewal is recorded only for the holds that the client knew of, not as a call of its own.
         | Op::RenewSession(_)
         | Op::Abandon { .. }
         | Op::Unclaim { .. }

@@ -68,7 +68,7 @@ pub(super) fn acquire_with_options(number: u8, options: HoldOptions) -> Op {
     }))
 }
 
-/// A release that takes effect so much later.
+/// A release that takes effect after `effective_in_ms`.
 pub(super) fn release_early(number: u8, effective_in_ms: u64) -> Asked {
     let early = Answer::ReleasedWithOptions { fence: Fence(1), effective_in_ms, is_done: false };
     (release(number), Ok(early))
@@ -129,7 +129,7 @@ pub(super) fn at_lock(number: u8, event: Event) -> Event {
     Event { lock: lock_of(number), ..event }
 }
 
-/// A proclamation of the first attempt, with the value in its answer.
+/// A proclamation of the value `said`, whose response contains the value `told`.
 pub(super) fn proclaim(number: u8, said: &str, told: &str) -> Asked {
     let metadata = Metadata::new(said).unwrap();
     let grant = Grant {

@@ -17,7 +17,7 @@ pub(crate) struct Users {
     limits: BTreeSet<Option<u32>>,
 }
 
-/// A new attempt that named a limit which cannot be in force.
+/// A new attempt that specified a limit other than the lock's possible limits.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Conflict {
     pub(crate) key: AttemptKey,
@@ -39,7 +39,7 @@ impl Users {
         self.fits(share, self.permits_min())
     }
 
-    /// The same, for the highest limit that may be in force.
+    /// Whether the share fits beside the holders under the highest possible limit.
     pub(crate) fn may_have_room_for(&self, share: Share) -> bool {
         self.fits(share, self.permits_max())
     }
@@ -87,7 +87,7 @@ impl<'a> Shares<'a> {
         self.asked.get(key).copied().unwrap_or_default()
     }
 
-    /// An entry begins: until its end every limit that it names or sets may be in force.
+    /// Begins an entry. Until the entry ends, any limit that it requests or sets may apply.
     pub(crate) fn begin(&mut self, entry: &'a Entry) {
         self.before.clear();
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
@@ -151,11 +151,11 @@ impl<'a> Shares<'a> {
             let is_steady = |key: &AttemptKey| !entry.events.iter().any(|event| has_gone(event, key));
             let is_used_all_along = before.keys().any(|key| is_steady(&key));
             if !is_used_all_along {
-                continue; // Whatever was named or set may be in force.
+                continue; // Any limit that the entry requested or set may apply.
             }
             users.limits = set.last().map_or_else(|| before.limits.clone(), |last| [*last].into());
             let allowed: BTreeSet<_> = before.limits.iter().copied().chain(set).collect();
-            // Of many grants from the queue only the first says that it is one.
+            // When a multi-lock waiter is granted, only its first event has `from_queue` set.
             let waited = |event: &Event| {
                 before.waiting.iter().any(|(key, _)| *key == event.key)
                     || entry.events.iter().any(|other| is_taken_back(other, &event.key))

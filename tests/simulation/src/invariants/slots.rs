@@ -24,7 +24,7 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord]) -> Vec<Violation> {
         model.has_slots |=
             entry.ops.iter().any(|op| matches!(op, Op::RaiseVersion { to } if *to >= ClusterVersion::THIRD));
     }
-    // The renewal of a session names no slots.
+    // The response to a session renewal includes no slots.
     for line in lines.iter().filter(|line| line.action != Action::RenewSession) {
         if let CallResult::Granted(fence, _, slots) = &line.result
             && let Some(granted) = model.granted.get(fence).filter(|granted| *granted != slots)
@@ -41,7 +41,7 @@ struct Model {
     has_slots: bool,
     /// The holds of each lock by fence, with their permits and slots.
     locks: BTreeMap<LockName, BTreeMap<u64, (u32, Slots)>>,
-    /// The slots of each grant that had some from its start.
+    /// The slots of each hold that was granted with slots, by fence.
     granted: BTreeMap<u64, Slots>,
 }
 

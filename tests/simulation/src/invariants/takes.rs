@@ -1,4 +1,4 @@
-//! One name has one holder, whether it came as a key or as a lock. A key lasts for its TTL, in real time.
+//! A Redis lock excludes any other Redis or native lock of that name. A key lasts for its TTL, in real time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -64,7 +64,7 @@ fn check_tokens(records: &[KeyRecord], forced: &BTreeSet<&str>) -> Vec<Violation
     violations
 }
 
-/// When the taker may rely on its key, and when its release was answered.
+/// The interval in which the client certainly held its Redis lock, and when its release was acknowledged.
 fn held_for_sure(take: &KeyRecord, records: &[KeyRecord]) -> (Range<Nanos>, Nanos) {
     let KeyAction::Take { token: taken, ttl_ms, .. } = &take.action else { unreachable!("it is a take") };
     let (mut total_ms, mut releasing, mut released) = (*ttl_ms, Nanos::MAX, Nanos::MAX);
@@ -83,7 +83,7 @@ fn held_for_sure(take: &KeyRecord, records: &[KeyRecord]) -> (Range<Nanos>, Nano
     (take.returned..releasing.min(take.invoked + lasts), released)
 }
 
-/// Whether a call has found the token in the key of the lock; none if it does not say.
+/// Whether a call found the token `taken` in the lock's key. `None` if the result does not reveal that.
 fn finds_token(record: &KeyRecord, of_lock: u64, taken: &str) -> Option<bool> {
     match (&record.action, &record.result) {
         (KeyAction::Get { lock }, KeyResult::Token(token)) if *lock == of_lock => {

@@ -1,4 +1,4 @@
-//! The time that clients of the key space read never goes back, at any node and under any leader.
+//! The Unix time that key space clients read never goes backwards, across nodes and leader changes.
 
 use super::Violation;
 use crate::key_history::{KeyRecord, KeyResult};

@@ -33,7 +33,7 @@ struct Grant {
 #[derive(Default)]
 struct Generation {
     made: Nanos,
-    /// Locks that are held in the state that it was made of.
+    /// The locks that were already held in the state that this cluster was created from.
     inherited: BTreeSet<u64>,
 }
 
@@ -110,7 +110,7 @@ impl Holders {
         });
     }
 
-    /// Ends the run. Adds what is wrong with the grants to `violations`.
+    /// Ends the run, checks the grants, and adds any failures to `violations`.
     pub(super) fn report(self, mut world: World, acts: u64, mut violations: Vec<Violation>) -> Report {
         let grants = self.grants.lock().expect("one thread").clone();
         let mut held = BTreeMap::new();

@@ -1,6 +1,6 @@
-//! An operator who restores and recovers at the wrong moments, in any order, while clients take locks.
+//! An operator who restores and recovers at the wrong moments, in any order, while clients acquire locks.
 //!
-//! After each act the operator keeps one cluster and stops all other nodes. That cluster must serve.
+//! After each action, the operator keeps one cluster and stops all other nodes. That cluster must be available.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -20,9 +20,9 @@ use crate::run::Report;
 use crate::runtime::SimRuntime;
 use crate::wall_clocks;
 
-/// How many acts a run has.
+/// The number of operator actions in one run.
 const ACTS: u64 = 8;
-/// Clusters that can reach each other report it within this time.
+/// Two clusters that can reach each other must report the conflict within this time.
 const NOTICED_WITHIN_MS: u64 = 7_000;
 
 #[derive(Clone)]
@@ -96,7 +96,7 @@ impl Operator {
         }
     }
 
-    /// Restores on all machines. Half of the time the old nodes run until it is their turn.
+    /// Restores the backup on all machines. Half of the time, each old node keeps running until its machine is restored.
     fn restore_everywhere(&mut self, backup: Backup) {
         self.members = (1..=self.world.nodes).collect();
         if one_in(2) {
@@ -132,7 +132,7 @@ impl Operator {
         }
     }
 
-    /// Some machines reboot, and their units start the data directories from before the restore.
+    /// Reboots some machines with the data directories that they had before the restore.
     fn boot_folders_left_behind(&mut self) {
         let (some, _) = self.split_members();
         some.iter().for_each(|node| self.swap_with_folder_left_behind(*node));
@@ -264,7 +264,7 @@ impl Operator {
         (old, self.holders.generation_of.insert(node, generation).expect("every node has one"))
     }
 
-    /// Two random parts, neither of them empty.
+    /// Splits the members randomly into two non-empty groups.
     fn split_members(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         let (mut some, len) = (self.members.clone(), self.members.len() as u64);
         some.rotate_left(below(len) as usize);

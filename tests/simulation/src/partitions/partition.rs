@@ -51,7 +51,7 @@ impl Partition {
         Self { nodes: 3, dead: None, broken: chosen.map(|(_, (from, to))| (from, to, breakage)).collect() }
     }
 
-    /// Most cases spare a majority without the leader, because purely random links rarely leave one.
+    /// Most cases leave a connected majority that excludes the leader, because purely random links rarely do.
     fn random_of_five() -> Self {
         let outsider = 2 + below(4);
         let spares_majority = !one_in(4);

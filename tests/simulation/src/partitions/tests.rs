@@ -1,4 +1,4 @@
-//! Single partitions, and what must not happen under them. `scripts/simulate --profile partitions` runs all the others.
+//! Tests of specific partitions. `scripts/simulate --profile partitions` covers the others.
 
 use super::partition::Breakage::{self, BlocksPort, DropsData};
 use super::*;
@@ -14,7 +14,7 @@ fn begin() -> Plan {
     Plan { tuning: NO_SNAPSHOTS, ..Plan::of(1, Profile::Partitions) }
 }
 
-/// Returns the leader, which has the number 1 in `broken`.
+/// Injects a partition and returns the leader's id. In `dead` and `broken`, node 1 stands for the leader.
 fn inject(
     cluster: &mut LoadedCluster,
     dead: Option<NodeId>,
@@ -71,7 +71,7 @@ fn a_follower_that_cannot_reach_the_leader_says_so_and_recovers_without_requests
     assert_eq!(cluster.end(Vec::new()).violations, []);
 }
 
-/// This is what overload can look like.
+/// An overloaded cluster can show the same connection failures.
 #[test]
 fn the_leader_stays_ready_when_no_follower_can_connect_to_any_node() {
     let mut cluster = start(3, 0);

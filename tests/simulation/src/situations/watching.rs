@@ -7,7 +7,7 @@ use crate::journal::Journal;
 use crate::watchers::{Connected, Received, Watching};
 
 pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
-    // The last event of each entry. A watcher that resumes elsewhere resumes within an entry.
+    // The last event of each entry. A watcher that resumes after any other event resumes in the middle of an entry.
     let ends: BTreeSet<u64> =
         journal.entries.values().filter_map(|entry| Some(entry.events.last()?.seq)).collect();
     for watching in watchers {

@@ -34,7 +34,7 @@ async fn growing_and_shrinking_a_cluster_disturbs_no_holder() {
         remove(&cluster, through, id).await.unwrap().ok();
         let view = sees(&cluster, through, "it gone", |view| !view.member_ids().contains(&id)).await;
         assert_eq!(view.voter_ids(), view.member_ids());
-        // Its process stays up: clients find the others.
+        // The removed node keeps running, and its clients fail over to the others.
     }
     let left: Vec<u64> = vec![1, 4, 5];
     cluster.leader_among(&left).await;

@@ -110,7 +110,7 @@ async fn the_voter_of_the_highest_priority_leads_also_after_a_rolling_restart() 
     assert_eq!(cluster.leader().await, 3);
 }
 
-/// Runs the script, and restarts each node that it asks for by a file.
+/// Runs `scripts/rolling-restart`, and restarts a node whenever the script requests it through a file.
 async fn roll(cluster: &Cluster, urls: &[String]) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/rolling-restart");
     let folder = cluster.folder().display();

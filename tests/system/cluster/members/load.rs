@@ -1,4 +1,4 @@
-//! Clients that hold locks and renew them through all nodes, and remember how long that took.
+//! Clients that renew locks through all nodes and record the gaps between renewals.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

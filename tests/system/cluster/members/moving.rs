@@ -52,7 +52,7 @@ async fn a_whole_cluster_moves_with_its_list_of_addresses() {
     }
     assert_eq!(cluster.client(2).lock("db").await.unwrap().ok().held_fence(), Some(fence));
 
-    // From now on the list is not needed any more.
+    // Later restarts no longer need the member list.
     cluster.kill_all();
     for id in cluster.ids() {
         let node = cluster.node(id).moved(cluster.node(id).addresses(), vec![]);

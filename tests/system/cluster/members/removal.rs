@@ -1,4 +1,4 @@
-//! Members that are removed: dead ones, leaders, and those that the cluster cannot do without.
+//! Removing members: dead nodes, leaders, and nodes that are needed for a quorum.
 
 use std::time::{Duration, Instant};
 

@@ -14,15 +14,15 @@ use super::commands::{Generator, KEYS};
 use super::scripts::{PROBES, random_eval};
 
 const STEPS_PER_SEED: usize = 100;
-/// How far the two sides may be apart in what is left of a TTL. Different deadlines are a day apart.
+/// The allowed difference between the two servers' remaining TTLs. Distinct deadlines are a day apart.
 const TTL_TOLERANCE_S: u64 = 60;
 
 pub(super) struct Comparison {
     ours: [Connection; 3],
     theirs: [Connection; 3],
-    /// What was sent since the keys were empty, for the message of a failure.
+    /// The commands sent since the databases were last empty, for failure messages.
     history: String,
-    /// A port that forwards queues a command that it does not know, because its Redis may. `EXEC` refuses it.
+    /// While forwarding, the Redis port queues unknown commands, because the upstream may support them. `EXEC` rejects them.
     pub(super) queues_unknown_commands: bool,
 }
 
@@ -58,7 +58,7 @@ impl Comparison {
         }
     }
 
-    /// Plays one seed from empty databases, and empties them again.
+    /// Runs one seed's commands on empty databases, and flushes them afterwards.
     pub(super) fn play(&mut self, seed: u64) {
         self.history = format!("seed {seed}\n");
         let generator = &mut Generator::new(seed);

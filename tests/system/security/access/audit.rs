@@ -1,4 +1,4 @@
-//! What the audit log has, and what no output may have.
+//! The contents of the audit log, and the secrets that must not appear in any output.
 
 use std::path::Path;
 

@@ -28,7 +28,7 @@ enum Class {
 
 const EVERYTHING: &[Class] =
     &[WhoAmI, Known, Metrics, Release, Read, ReadAny, Hold, HoldAny, Operate, OperateAny, Admin, Join];
-/// What a caller may do just because it has a section.
+/// The routes open to any caller that has a section in the access policy.
 const LISTED: &[Class] = &[WhoAmI, Known, Metrics, Release];
 
 /// Each permission, and the routes that it allows for the lock `a/1`.
@@ -117,7 +117,7 @@ const ROUTES: &[(&str, &str, Class)] = &[
     ("DELETE /v1/redis/traffic", "", Admin),
 ];
 
-/// Asserts that the caller gets past the check on exactly these routes, and the status `refusal` on all others.
+/// Asserts that the caller is authorised for exactly these routes, and gets the status `refusal` on all others.
 async fn check(who: &str, caller: &Caller, allowed: &[Class], refusal: u16) {
     for (route, body, class) in ROUTES {
         let (method, path) = route.split_once(' ').unwrap();

@@ -19,7 +19,7 @@ pub(crate) struct Secured {
 }
 
 impl Secured {
-    /// One node that enforces this text.
+    /// Starts one node that enforces this access policy.
     pub(crate) async fn with_text(text: &str) -> Self {
         let secured = Self::start(Setup::nodes(1), &[]).await;
         secured.apply(text).await;
@@ -50,7 +50,7 @@ impl Secured {
         Self { cluster, olga, folder }
     }
 
-    /// The folder of a certificate. A new name gets a client's certificate.
+    /// Returns the certificate directory for `name`, issuing a client certificate if there is none yet.
     pub(crate) fn certs(&self, name: &str) -> PathBuf {
         let folder = self.folder.path().join(name);
         if !folder.exists() {
@@ -64,7 +64,7 @@ impl Secured {
         Caller::new(&self.cluster, self.certs(name))
     }
 
-    /// The CA's directory contains no client certificate.
+    /// A caller without credentials. It uses the CA's directory, which contains no client certificate.
     pub(crate) fn anonymous(&self) -> Caller {
         self.certificate("ca")
     }
@@ -121,12 +121,12 @@ pub(crate) fn has(object: &Value, fields: &Value) -> bool {
     fields.as_object().unwrap().iter().all(|(name, value)| object[name] == *value)
 }
 
-/// The same key for the same name.
+/// Derives a deterministic API key from a name.
 pub(crate) fn key(name: &str) -> ApiKey {
     ApiKey::from_random(std::array::from_fn(|index| name.as_bytes()[index % name.len()]))
 }
 
-/// A section for the certificate and the key of this name.
+/// An access policy section that matches this name's certificate and API key.
 pub(crate) fn section(name: &str, rights: &str) -> String {
     format!("[{name}]\ncertificates = ['{name}']\nkeys = ['{}']\n{rights}\n", key(name).hash())
 }
@@ -158,7 +158,7 @@ impl Caller {
         Self { authorization: Some(header), ..self }
     }
 
-    /// Sends one request, without a body if `body` is null, and returns when the head of the answer is there.
+    /// Sends one request, without a body if `body` is null, and returns once the response headers arrive.
     pub(crate) async fn send(&self, method: &str, path: &str, body: Value) -> reqwest::Result<Response> {
         let mut request = self.http.request(method.parse().unwrap(), format!("{}{path}", self.url));
         if let Some(header) = &self.authorization {

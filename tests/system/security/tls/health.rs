@@ -1,4 +1,4 @@
-//! What certificates do to the health of the cluster, and to a rolling restart.
+//! How certificate problems affect cluster health and rolling restarts.
 
 use std::fs;
 use std::process::Command;

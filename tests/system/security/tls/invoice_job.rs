@@ -48,7 +48,8 @@ impl Run {
         eventually(PATIENCE, "the cluster answers", answer).await.ok().held_fence()
     }
 
-    /// After a step: the job renews its lock, and each node refuses `count` certificates, among them these.
+    /// Checks after a step that the job still renews its lock, and that each node reports `count` revoked certificates and
+    /// rejects those in `revoked`.
     async fn check(&self, step: &str, count: usize, revoked: &[&str]) {
         let_pass(TTL / 3).await;
         self.machines.all_show(&format!("holdfast_certificates_revoked {count}")).await;

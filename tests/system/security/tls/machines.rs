@@ -53,7 +53,7 @@ impl Machines {
         self.cluster.folder().join(name)
     }
 
-    /// `billing` on its machine, with new connections.
+    /// A new client that uses the `billing` machine's copy of its certificates.
     pub(super) fn client(&self, node: &Node) -> Client {
         Client::with_certificates(https(node), &self.folder("billing"))
     }

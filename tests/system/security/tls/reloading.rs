@@ -53,7 +53,7 @@ async fn ca_rotation_under_load_fails_no_call() {
         reloaded(&cluster, || trust(&[&new[..], &old].concat())).await;
         some_calls().await;
         reloaded(&cluster, || drop(certs.ok("certs renew . --all --ca new"))).await;
-        // Like our clients, it connects again with its renewed files. Step 3 closes connections of the old CA.
+        // Reconnect with the renewed files, as our clients do. Step 3 closes connections that use the old CA.
         open.replace(certs.client("billing", cluster.node(1)));
         some_calls().await;
         reloaded(&cluster, || trust(&new)).await;

@@ -55,7 +55,7 @@ async fn a_revocation_closes_the_idle_connection_and_the_wait_of_that_certificat
         eventually(PATIENCE, &format!("{len} wait"), has).await;
     };
     queue_has(2).await;
-    // This one is older, so a timeout of idle connections would close it first.
+    // This connection is older, so an idle timeout would close it first.
     let mut other = idle_connection(&certs, "billing", node).await;
     let mut revoked = idle_connection(&certs, "olga", node).await;
 

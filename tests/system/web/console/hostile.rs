@@ -86,7 +86,7 @@ async fn hostile_names_cause_no_xss_and_can_be_force_released() {
     assert_another_site_gets_nothing(&page, client.url()).await;
 }
 
-/// A node of another cluster plays the other site.
+/// A node of another cluster acts as the cross-origin site.
 async fn assert_another_site_gets_nothing(page: &Browser, url: &str) {
     let other = Cluster::start(1).await;
     page.visit(&format!("{}/livez", other.client(1).url())).await;

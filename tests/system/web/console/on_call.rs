@@ -1,4 +1,4 @@
-//! The scene of `scripts/demo console`: what the console, the command line and Prometheus say at each of its faults.
+//! Runs the scenario of `scripts/demo console`, and checks what the console, the CLI and Prometheus report for each fault.
 
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
@@ -58,7 +58,7 @@ impl Drop for Scene {
     }
 }
 
-/// The alerts, with seconds in place of their minutes.
+/// Starts Prometheus with the alert rules, with their durations shortened from minutes to seconds.
 async fn watch(scene: &Scene) -> Prometheus {
     let rules = alerts().replace("> 600", "> 10").replace("> 900", "> 15");
     let rules: Vec<_> = rules.lines().filter(|line| !line.trim().starts_with("for:")).collect();
@@ -83,7 +83,7 @@ async fn every_view_and_alert_tells_the_truth_at_each_fault_of_the_scene() {
     let page = Browser::open("about:blank").await;
     let mut scene = Scene::start();
     let prometheus = watch(&scene).await;
-    // No client uses node 3, so it knows of them from the other nodes only.
+    // No client uses node 3, so it learns about the clients only from the other nodes.
     page.visit(&scene.urls[2]).await;
     healthy(&scene, &page, &prometheus).await;
     scene.begin("hangs");

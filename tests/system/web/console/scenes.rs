@@ -1,4 +1,4 @@
-//! Trouble that a sample of the locks would miss. The console, `top` and `list` all find it.
+//! Problems that sampling the locks would miss. The console, `top` and `list` must all find them.
 
 use holdfast_tests::{Client, Cluster, Setup};
 use serde_json::json;
@@ -7,7 +7,7 @@ use super::browser::{Browser, ENTER};
 use super::{LONG_MS, attempt, hold, hold_many, post, queue};
 use crate::observability::overview::typed;
 
-/// Asserts that the lock leads the ranking everywhere, and that nothing says that all is well.
+/// Asserts that every view ranks this lock first, and that none reports an all-clear.
 async fn assert_found(page: &Browser, client: &Client, lock: &str, words: &[&str]) {
     page.shows("#attention tbody tr", &[&[lock], words].concat()).await;
     assert_eq!(page.count("#attention .good").await, 0);

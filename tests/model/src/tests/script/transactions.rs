@@ -11,15 +11,15 @@ use proptest::prelude::*;
 use super::{LOCKS, PEOPLE, lock_name};
 use crate::rules::Model;
 
-/// A transaction that has read the state before its entry, so an earlier command of the entry can outdate it.
+/// A transaction that read the state before its log entry, so an earlier command in that entry can make it stale.
 #[derive(Clone, Debug)]
 pub(crate) struct Planned {
     person: usize,
     steps: Vec<Step>,
     reserves: bool,
-    /// How far the time that it has read is ahead of the last entry.
+    /// How far the transaction's clock reading is ahead of the last entry.
     clock_lead_ms: Option<u64>,
-    /// 0 may repeat the number of the last transaction.
+    /// Added to the current revision to get the transaction number. With 0, the previous number may be reused.
     number_lead: u64,
     /// The quota of the caller, from version 4 on.
     key_bytes: Option<u64>,
@@ -30,7 +30,7 @@ pub(super) fn call_of(person: usize) -> CallId {
 }
 
 impl Planned {
-    /// A transition of a move from Redis. Most are possible now.
+    /// Picks a transition of the migration from Redis, usually one that is valid in the current phase.
     pub(super) fn transition(&self, model: &Model, choice: usize) -> Op {
         let mut all = vec![
             Transition::Decline,

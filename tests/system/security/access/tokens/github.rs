@@ -1,4 +1,4 @@
-//! The manual's recipe for GitHub Actions, with a server that plays GitHub's token endpoint.
+//! The manual's recipe for GitHub Actions, with a mock of GitHub's token endpoint.
 
 use std::fs;
 

@@ -14,7 +14,7 @@ use crate::security::access::secured::Secured;
 const CONTROL_PLANE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/lib/control_plane.py");
 
 struct Kubernetes {
-    /// Also the issuer.
+    /// The API server's URL, which is also the token issuer.
     url: String,
     folder: TempDir,
     process: Child,
