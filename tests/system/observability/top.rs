@@ -22,6 +22,10 @@ impl Top {
         assert_eq!(unsafe { libc::kill(pid, signal) }, 0);
     }
 
+    fn is_stopped(&self) -> bool {
+        std::fs::read_to_string(format!("/proc/{}/status", self.0.id())).unwrap().contains("T (stopped)")
+    }
+
     async fn exited(&mut self) -> ExitStatus {
         eventually(PATIENCE, "it ends", async || self.0.try_wait().unwrap()).await
     }
@@ -45,8 +49,24 @@ async fn shows(terminal: &Terminal, what: impl Fn(&str) -> bool, why: &str) {
     waits.await;
 }
 
+const ENTERS_THE_SCREEN: &str = "\x1b[?1049h";
 const LEAVES_THE_SCREEN: &str = "\x1b[?1049l";
 const SHOWS_THE_CURSOR: &str = "\x1b[?25h";
+
+/// What the program has written since it last left the alternate screen.
+fn output_since_leaving(terminal: &Terminal) -> Option<String> {
+    terminal.output().rsplit_once(LEAVES_THE_SCREEN).map(|(_, rest)| rest.to_owned())
+}
+
+/// Waits for the normal screen with a visible cursor. Another thread reads the output, so it can arrive after the exit.
+async fn restores_the_screen(terminal: &Terminal) {
+    let is_restored =
+        |output: &String| output.contains(SHOWS_THE_CURSOR) && !output.contains(ENTERS_THE_SCREEN);
+    eventually(PATIENCE, "the screen is restored", async || {
+        output_since_leaving(terminal).filter(is_restored)
+    })
+    .await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn top_follows_a_failover_and_restores_the_terminal() {
@@ -92,17 +112,18 @@ async fn top_follows_a_failover_and_restores_the_terminal() {
 
     // Ctrl-Z suspends the program and restores the terminal's modes.
     terminal.type_in("\x1a");
-    eventually(PATIENCE, "it stops", async || (terminal.modes() == cooked).then_some(())).await;
+    eventually(PATIENCE, "it stops", async || top.is_stopped().then_some(())).await;
+    assert_eq!(terminal.modes(), cooked);
+    restores_the_screen(&terminal).await;
     top.signal(libc::SIGCONT);
     eventually(PATIENCE, "it goes on", async || terminal.modes().is_raw().then_some(())).await;
-    shows(&terminal, |screen| screen.contains("health degraded"), "the screen is drawn anew").await;
+    let redrawn = async || output_since_leaving(&terminal).filter(|output| output.contains("degraded"));
+    eventually(PATIENCE, "the screen is redrawn", redrawn).await;
 
     terminal.type_in("q");
     assert!(top.exited().await.success());
     assert_eq!(terminal.modes(), cooked);
-    let output = terminal.output();
-    let end = output.rfind(LEAVES_THE_SCREEN).expect("it leaves the screen");
-    assert!(output[end..].contains(SHOWS_THE_CURSOR));
+    restores_the_screen(&terminal).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -116,8 +137,7 @@ async fn a_signal_ends_top_and_restores_the_terminal() {
         top.signal(signal);
         assert_eq!(top.exited().await.code(), Some(128 + signal));
         assert_eq!(terminal.modes(), cooked);
-        let left = async || terminal.output().contains(LEAVES_THE_SCREEN).then_some(());
-        eventually(PATIENCE, "it leaves the screen", left).await;
+        restores_the_screen(&terminal).await;
     }
 }
 
