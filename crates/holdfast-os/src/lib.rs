@@ -15,6 +15,7 @@ mod linux;
 #[cfg(all(unix, any(test, not(target_os = "linux"))))]
 #[cfg_attr(target_os = "linux", allow(dead_code, unreachable_pub))]
 mod portable;
+mod resolver;
 #[cfg(unix)]
 mod stat;
 #[cfg(unix)]
@@ -26,6 +27,7 @@ mod windows;
 use crate::linux as system;
 #[cfg(all(unix, not(target_os = "linux")))]
 use crate::portable as system;
+pub use crate::resolver::resolve_host;
 #[cfg(windows)]
 pub use crate::windows::{descriptors_max, host_name, since_boot};
 #[cfg(unix)]
