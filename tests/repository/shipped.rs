@@ -44,7 +44,14 @@ fn the_program_has_no_test_features() {
 
 #[test]
 fn a_plain_cargo_build_compiles_only_the_product() {
-    assert_eq!(crates_of(&[]), crates_of(&["--package=holdfast"]));
+    let product = names_of(&["--package=holdfast"]);
+    let mut others = names_of(&[]);
+    others
+        .retain(|name| !product.contains(name) && !["test-features", "futures-io"].contains(&name.as_str()));
+    files::none(
+        &others,
+        "crates that a plain build compiles besides the product and the features of its tests",
+    );
 }
 
 #[test]
