@@ -13,7 +13,7 @@ pub fn holdfast() -> PathBuf {
     };
     assert!(
         path.is_file(),
-        "{} does not exist: build it with `cargo build -p holdfast`, or set HOLDFAST_BIN",
+        "{} does not exist: build it with `cargo build`, or set HOLDFAST_BIN",
         path.display()
     );
     path

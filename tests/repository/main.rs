@@ -6,6 +6,7 @@ mod api_types;
 mod codes;
 mod dependencies;
 mod docker_context;
+mod features;
 mod files;
 mod guarantees;
 mod imports;

@@ -51,7 +51,7 @@ func TestMain(m *testing.M) {
 	dev := process(binary, "dev", "--base-port", "0", "--log-level", "error")
 	lines := bufio.NewScanner(must(dev.StdoutPipe()))
 	if err := dev.Start(); err != nil {
-		log.New(os.Stderr, "", 0).Fatalf("%v; run `cargo build -p holdfast`, or set HOLDFAST_BINARY", err)
+		log.New(os.Stderr, "", 0).Fatalf("%v; run `cargo build`, or set HOLDFAST_BINARY", err)
 	}
 	for lines.Scan() && lines.Text() != "ready" {
 		endpoints = append(endpoints, lines.Text())

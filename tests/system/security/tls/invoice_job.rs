@@ -34,7 +34,7 @@ impl Run {
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
-            .expect("`cargo build -p invoices` has built the job");
+            .expect("`cargo build -p test-features -p holdfast -p invoices` has built the job");
         let client = machines.client(machines.cluster.node(1));
         let held = async || client.lock(LOCK).await.ok()?.held_fence();
         let fence = eventually(PATIENCE, "the job has its lock", held).await;
