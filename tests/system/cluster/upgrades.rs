@@ -117,11 +117,21 @@ async fn a_rolling_upgrade_from_version_4_fails_no_call_under_load() {
     rolling_upgrade("holdfast-6a26efb", 4).await;
 }
 
-/// The cluster version does not change, so every node can be downgraded.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_rolling_upgrade_from_version_5_and_back_fails_no_call_under_load() {
-    let released = released_program("holdfast-d42ca9a");
+    rolling_upgrade_and_downgrade("holdfast-d42ca9a").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_the_latest_release_and_back_fails_no_call_under_load() {
+    rolling_upgrade_and_downgrade("holdfast-2fc52f9").await;
+}
+
+/// The cluster version does not change, so every node can be downgraded.
+async fn rolling_upgrade_and_downgrade(program: &str) {
+    let released = released_program(program);
     let cluster = Setup::nodes(3).make();
     cluster.nodes().iter().for_each(|node| node.start_with(&released));
     cluster.ready().await;
