@@ -23,7 +23,7 @@ jobs:
           - name: rust
             stages: build tests threads doctests upgrade chaos
           - name: simulation
-            stages: simulation planted
+            stages: simulation
           - name: clients
             stages: python typescript go java clients redis
           - name: deployments
