@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Runs the stages of scripts/test. A stage NAME is a function stage_NAME.
 # Sourced. Expects LOGS, a directory for output and results, TEST_SKIPS_FILE, and NEEDS, which maps a stage to the stages that must
-# pass before it. The stages in SHOWS_OUTPUT print their output while they run.
+# pass before it. The stages in SHOWS_OUTPUT print their progress and their failures while they run.
 
 declare -A SELECTED=()
 
@@ -61,10 +61,24 @@ run_stage() {
 
 call_and_log() {
   if [[ -v SHOWS_OUTPUT[$STAGE] ]]; then
-    call_stage 2>&1 | tee "$LOGS/$STAGE.log"
+    call_stage 2>&1 | tee "$LOGS/$STAGE.log" | show_progress
   else
     call_stage >"$LOGS/$STAGE.log" 2>&1
   fi
+}
+
+# Shortens the output of cargo and nextest. Cargo's own runner does not capture what the nodes of a passing test log.
+show_progress() {
+  local line passed=0 hidden=no
+  while IFS= read -r line; do
+    case $line in
+      *' PASS ['* | 'test '*' ... ok' | ok) ((++passed % 100)) || echo "$passed tests have passed." ;;
+      '  Executable '*) ;;
+      'running '[0-9]*' test'*) hidden=yes ;;
+      failures: | 'error: '*) hidden=no && printf '%s\n' "$line" ;;
+      *) [[ $hidden == yes ]] || printf '%s\n' "$line" ;;
+    esac
+  done
 }
 
 call_stage() (

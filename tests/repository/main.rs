@@ -15,6 +15,7 @@ mod links;
 mod phrases;
 mod registries;
 mod shipped;
+mod stages;
 mod tests_behave;
 mod tour;
 mod versions;
