@@ -7,14 +7,15 @@ use std::time::Duration;
 use holdfast_client::{AcquireError, Client};
 
 use crate::fake::{Fake, Reply, agree, problem};
+use crate::rerun;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
 #[test]
 fn the_crowds_pass_with_256_descriptors() {
-    let mut tests = Command::new("sh");
-    tests.args(["-c", r#"ulimit -n 256 && exec "$0" crowd:: --ignored --test-threads=1"#]);
-    assert!(tests.arg(std::env::current_exe().unwrap()).status().unwrap().success());
+    let mut wrapper = Command::new("sh");
+    wrapper.args(["-c", r#"ulimit -n 256 && exec "$@""#, "sh"]);
+    rerun::assert_passes(wrapper, &["crowd::", "--ignored", "--test-threads=1"], 2);
 }
 
 fn patient_client(fake: &Fake) -> Client {

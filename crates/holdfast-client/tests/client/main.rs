@@ -19,6 +19,7 @@ mod losses;
 mod many;
 mod released;
 mod releases;
+mod rerun;
 mod schedule;
 mod scoped;
 mod sessions;
