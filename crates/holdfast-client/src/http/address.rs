@@ -5,6 +5,7 @@ use reqwest::Url;
 use super::endpoint::EndpointError;
 
 const HTTPS_PORT: u16 = 443;
+const PEER_ADDRESS: &str = "ID=HOST:PORT is a peer address, and clients need the client port";
 
 /// Valid endpoints, without user names and passwords. The scheme of `HOST:PORT` depends on the certificates, which a builder
 /// may get later.
@@ -22,7 +23,10 @@ impl Addresses {
     pub(crate) fn parse<S: Into<String>>(lists: impl IntoIterator<Item = S>) -> Result<Self, EndpointError> {
         let lists: Vec<String> = lists.into_iter().map(Into::into).collect();
         let texts = lists.iter().flat_map(|list| split(list));
-        let parse = |text| Address::parse(text).map_err(|why| EndpointError::with_example(text, why));
+        let explain = |text, why| {
+            EndpointError::with_example(text, if has_node_id(text) { PEER_ADDRESS.into() } else { why })
+        };
+        let parse = |text| Address::parse(text).map_err(|why| explain(text, why));
         texts.map(parse).collect::<Result<_, _>>().map(Self)
     }
 
@@ -58,7 +62,7 @@ impl Address {
         let http = base_url(&format!("http://{text}"))?;
         let https = base_url(&format!("https://{text}"))?;
         if http.domain().is_some_and(|host| host.contains('=')) {
-            return Err("ID=HOST:PORT is a peer address, and clients need the client port".into());
+            return Err(PEER_ADDRESS.into());
         }
         // Each URL omits the default port of its own scheme.
         if http.port().or(https.port()).is_none() {
@@ -73,6 +77,12 @@ impl Address {
             Self::WithoutScheme { http, .. } => http.port() == Some(HTTPS_PORT),
         }
     }
+}
+
+/// Whether the text starts with `ID=`, like an entry of `--initial-cluster`, possibly after a scheme.
+fn has_node_id(text: &str) -> bool {
+    let text = text.strip_prefix("http://").or(text.strip_prefix("https://")).unwrap_or(text);
+    text.split_once('=').is_some_and(|(id, _)| id.parse::<u64>().is_ok())
 }
 
 fn split(list: &str) -> Vec<&str> {
@@ -140,6 +150,10 @@ mod tests {
             ("http:/a:1", "scheme"),
             ("redis://:secret@a:6379", "Redis port"),
             ("1=a:7201", "peer address"),
+            ("1=127.0.0.1:7201", "peer address"),
+            ("1=[::1]:7201", "peer address"),
+            ("1=http://a:7201", "peer address"),
+            ("http://1=127.0.0.1:7201", "peer address"),
             ("\"a:1\"", "quotes"),
             ("a:1;b:1", "commas"),
             ("::1:7101", "brackets"),
