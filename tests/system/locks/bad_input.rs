@@ -82,6 +82,8 @@ fn bad_bodies() -> Vec<Bad> {
     let mut cases = vec![
         bad(acquire, r#"{"unknown_field":1}"#, &["unknown_field"]),
         bad(acquire, r#"{"ttl_ms":1000"#, &["JSON"]),
+        bad(acquire, "", &["empty", "send {}", "request object"]),
+        bad(acquire, "\n", &["empty", "send {}", "request object"]),
         bad(acquire, "[]", &["object"]),
         bad(acquire, "null", &["object"]),
         bad(acquire, "\"text\"", &["object"]),

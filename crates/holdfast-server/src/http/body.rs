@@ -29,6 +29,10 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(4);
 const DISCARD_BYTES_MAX: usize = 16 << 20;
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// An empty body does not count as `{}` if it is declared as JSON, because a script with an unset variable sends one.
+const EMPTY_JSON: &str = "is empty; it must be a JSON object. To use the defaults, send {}, or pass an empty request \
+    object to a generated client";
+
 /// The validated values of a JSON body of type `T`.
 pub(crate) struct Valid<T: Validate>(pub(crate) T::Valid);
 
@@ -48,9 +52,13 @@ impl<S: Sync, T: Validate> FromRequest<S> for ValidOrDefault<T> {
     type Rejection = ApiError;
 
     fn from_request(mut request: Request, _: &S) -> impl Future<Output = ApiResult<Self>> + Send {
-        Box::pin(
-            async move { Ok(Self(T::read(read_json(&mut request).await?.as_deref().unwrap_or(b"{}"))?)) },
-        )
+        Box::pin(async move {
+            let json = read_json(&mut request).await?;
+            if json.as_ref().is_some_and(|json| json.trim_ascii().is_empty()) {
+                return Err(InvalidArgument::new("body", EMPTY_JSON).into());
+            }
+            Ok(Self(T::read(json.as_deref().unwrap_or(b"{}"))?))
+        })
     }
 }
 
