@@ -55,6 +55,18 @@ async fn a_wrong_port_is_explained_and_lock_says_that_the_command_was_not_run() 
 }
 
 #[tokio::test]
+async fn a_full_disk_is_not_blamed_on_the_endpoints() {
+    let body = r#"{"code":"no_space","detail":"This cluster is low on disk space. Nothing was changed."}"#;
+    let fake = Fake::start(move |_| Reply::Body(503, body.into())).await;
+    for line in ["acquire db", "lock db -- true", "cluster remove 2"] {
+        let (status, message) = status_and_message(&fake.url(), line).await;
+        let is_explained = message.contains("holdfast: this cluster is low on disk space (no_space). ");
+        assert!(status == 69 && is_explained, "{message}");
+        assert!(!message.contains("--endpoints") && !message.contains("recover"), "{message}");
+    }
+}
+
+#[tokio::test]
 async fn a_closed_connection_leaves_a_write_in_doubt_and_is_not_blamed_on_the_quorum() {
     let address = raw_server("").await;
     for (line, is_write) in [("acquire db", true), ("cluster remove 2", true), ("top --once", false)] {
