@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use holdfast_client::{AcquireError, Client, ClientBuilder, Consistency, Hold, Page, RunError, WatchItem};
-use holdfast_tests::Cluster;
+use holdfast_tests::{Cluster, PATIENCE, eventually};
 use serde_json::json;
 
 use self::first_program::write_report;
@@ -21,12 +21,33 @@ async fn the_rust_examples_match_the_page_and_run() {
     let cluster = Cluster::start(1).await;
     let client = client_of(&cluster);
     blocking(&client).await.unwrap();
-    shutdown(&client).await.unwrap();
+    inline_job(&client).await.unwrap();
     once(&client).await.unwrap();
     once(&client).await.unwrap();
     guard(&client).await.unwrap();
     release_on_drop(&client).await.unwrap();
     session(&client).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_stopped_rust_worker_has_released_its_lock_or_left_the_queue() {
+    let cluster = Cluster::start(1).await;
+    let client = client_of(&cluster);
+    let lock = client.lock("worker").ttl(Duration::from_secs(3600)).wait_forever();
+    let state = async || client.get("worker", Consistency::Linearizable).await.unwrap();
+    let (start, started) = tokio::sync::oneshot::channel();
+    let job = async |_| {
+        start.send(()).unwrap();
+        std::future::pending::<std::io::Result<()>>().await
+    };
+    assert!(lock.run_until(async { started.await.unwrap() }, job).await.unwrap().is_none());
+    assert!(state().await.holders.is_empty());
+
+    let guard = lock.acquire().await.unwrap();
+    let queued =
+        eventually(PATIENCE, "the worker waits", async || (state().await.queue_length == 1).then_some(()));
+    assert!(lock.run_until(queued, |hold| write_report(hold.fence())).await.unwrap().is_none());
+    assert_eq!(state().await.queue_length, 0);
 }
 
 #[tokio::test]
@@ -98,12 +119,37 @@ async fn blocking(client: &Client) -> Outcome<()> {
 }
 
 #[rustfmt::skip]
-async fn shutdown(client: &Client) -> Outcome<()> {
-    let job = async |hold: Hold| tokio::select! {
-        result = write_report(hold.fence()) => result,
-        _ = tokio::signal::ctrl_c() => Err(std::io::Error::other("interrupted")),
+async fn inline_job(client: &Client) -> Outcome<()> {
+    let job = async |hold: Hold| {
+        write_report(hold.fence()).await?;
+        send_report(hold.fence()).await?;
+        Ok::<_, std::io::Error>(())
     };
     client.lock("reports/nightly").run(job).await??;
+    Ok(())
+}
+
+#[rustfmt::skip]
+async fn shutdown(client: &Client) -> Outcome<()> {
+    use tokio::signal::unix::{SignalKind, signal};
+
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut stop = std::pin::pin!(async {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    });
+    let lock = client.lock("reports/queue").wait_forever();
+    let mut ticks = tokio::time::interval(Duration::from_secs(5));
+    while let Some(result) = lock.run_until(&mut stop, |hold| write_report(hold.fence())).await? {
+        result?;
+        tokio::select! {
+            () = &mut stop => break,
+            _ = ticks.tick() => {}
+        }
+    }
     Ok(())
 }
 
@@ -180,6 +226,10 @@ async fn watch(client: &Client) -> Outcome<()> {
             WatchItem::Reset(reset) => relist(reset.seq).await?, // Events were missed.
         }
     }
+}
+
+async fn send_report(fence: u64) -> std::io::Result<()> {
+    Ok(())
 }
 
 fn export_batch(batch: u32, fence: u64) {}

@@ -24,12 +24,13 @@
 //! [`tokio::task::spawn_blocking`], and move a [`Guard`] into the closure.
 //!
 //! This crate enables the `aws-lc-rs` feature of rustls. If another dependency enables `ring`, as kube-rs does, call
-//! `rustls::crypto::ring::default_provider().install_default()` at the start of `main`. Otherwise rustls panics when that
+//! `rustls::crypto::aws_lc_rs::default_provider().install_default()` at the start of `main`. Otherwise rustls panics when that
 //! dependency sets up TLS.
 //!
 //! | To | Use |
 //! | --- | --- |
 //! | run a job under a lock | [`Client::lock`], then [`LockRequest::run`] |
+//! | stop that job and release its lock at shutdown | [`LockRequest::run_until`] |
 //! | hold a lock that renews itself and reports its loss | [`LockRequest::acquire`], which returns a [`Guard`] |
 //! | hold many locks with one renewal | [`Client::session`] |
 //! | elect a leader | [`Client::election`] |

@@ -230,7 +230,8 @@ impl LockRequest {
 
     /// Acquires the lock. After an error it is not held.
     ///
-    /// If this future is dropped, a background task releases the place in the queue, or a grant that was in flight.
+    /// If this future is dropped, a background task releases the place in the queue, or a grant that was in flight. That
+    /// task does not outlive the runtime, so use [`LockRequest::acquire_until`] to cancel an acquire before exiting.
     pub async fn acquire(&self) -> Result<Guard, AcquireError> {
         self.acquire_until(std::future::pending()).await
     }

@@ -64,9 +64,10 @@ impl SessionRequest {
 
 /// One lease for many locks, renewed in the background. [Its guards](crate::LockRequest::session) are lost when it ends.
 ///
-/// Dropping it ends it in the background. [`Session::end`] also reports the result.
+/// Dropping it ends it in a background task, which does not outlive the runtime. Call [`Session::end`] before `main` returns,
+/// or the session keeps its locks until its lease expires.
 #[derive(Debug)]
-#[must_use = "dropping a session ends it and releases all its locks"]
+#[must_use = "dropping a session stops its renewals and gives up all its locks"]
 pub struct Session {
     pub(super) session: SessionRef,
     owner: String,

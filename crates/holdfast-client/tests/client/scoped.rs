@@ -1,10 +1,12 @@
 //! A scoped job releases its lock however it ends, but never while its future is alive.
 
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use holdfast_client::{AcquireError, Client, Clock, Hold, LockRequest, LossReason, RunError};
 use tokio::sync::oneshot;
 
@@ -162,4 +164,71 @@ async fn work_that_outlives_its_job_is_told_to_stop() {
         hold = receive => hold.unwrap(),
     };
     assert_eq!(of_cancelled_job.lost().await, LossReason::Dropped);
+}
+
+#[tokio::test]
+async fn a_hold_ends_before_its_release_is_sent_and_stays_released() {
+    let fake = replying_to("release", Reply::Hang).await;
+    let (lock, (send, receive)) = (hourly(&fake), oneshot::channel());
+    let job = async |hold: Hold| {
+        let watcher = tokio::spawn(hold.lost());
+        tokio::task::yield_now().await;
+        send.send((hold, watcher)).map_err(drop)
+    };
+    let watch = async {
+        fake.until_seen("release", 1).await;
+        let (hold, watcher) = receive.await.unwrap();
+        assert!(!hold.is_held() && hold.deadline().is_none());
+        assert_eq!(watcher.await.unwrap(), LossReason::Released);
+        hold
+    };
+    let hold = tokio::select! {
+        result = lock.run(job) => panic!("{result:?}"),
+        hold = watch => hold,
+    };
+    assert_eq!(hold.lost().now_or_never(), Some(LossReason::Released));
+}
+
+#[tokio::test]
+async fn a_stop_cancels_the_job_and_awaits_a_release_that_does_not_complete_the_run() {
+    let fake = agreeing(LONG).await;
+    let (send, receive) = oneshot::channel::<Hold>();
+    let job = async |hold| {
+        send.send(hold).unwrap();
+        pending::<Outcome>().await
+    };
+    let mut hold = None;
+    let stop = async { hold = receive.await.ok() };
+    assert_eq!(hourly(&fake).run_until(stop, job).await, Ok(None));
+    assert_eq!(completions(&fake), [false]);
+    assert_eq!(hold.unwrap().lost().await, LossReason::Released);
+}
+
+#[tokio::test]
+async fn a_stop_ends_the_wait_and_leaves_the_queue() {
+    let fake = replying_to("acquire", Reply::Hang).await;
+    let lock = hourly(&fake).wait_forever();
+    assert_eq!(lock.run_until(fake.until_seen("acquire", 1), explode).await, Ok(None));
+    assert_eq!(fake.seen("release")[0].token(), fake.seen("acquire")[0].token());
+}
+
+#[tokio::test]
+async fn a_stop_between_two_jobs_keeps_the_result_and_starts_no_further_job() {
+    let fake = agreeing(LONG).await;
+    let (lock, mut stop) = (hourly(&fake), pin!(fake.until_seen("release", 1)));
+    assert_eq!(lock.run_until(&mut stop, succeed).await, Ok(Some(Ok(7))));
+    assert_eq!(lock.run_until(&mut stop, explode).await, Ok(None));
+    assert_eq!((fake.seen("acquire").len(), completions(&fake)), (1, vec![true]));
+}
+
+/// After an error, a loop may poll its `stop` future again, which would panic.
+#[tokio::test]
+async fn a_stop_is_reported_even_if_the_release_reveals_a_loss() {
+    let fake = replying_to("release", problem(409, "lease_forced")).await;
+    let (start, started) = oneshot::channel();
+    let job = async |_| {
+        start.send(()).unwrap();
+        pending::<Outcome>().await
+    };
+    assert_eq!(hourly(&fake).run_until(started.map(drop), job).await, Ok(None));
 }
