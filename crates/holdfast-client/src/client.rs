@@ -18,6 +18,7 @@ use crate::http::endpoint::{EndpointError, Endpoints};
 use crate::http::limits::Limits;
 use crate::http::request::{Purpose, Request};
 use crate::http::retry::{Retries, RetryPolicy};
+use crate::http::route::Route;
 use crate::http::transport::{Tls, Transport, number_header, read_body, within};
 use crate::model::answer::Answer;
 use crate::model::error::{CallError, Unanswered};
@@ -201,7 +202,7 @@ impl Client {
         request: Request,
         policy: RetryPolicy,
     ) -> Result<Answer<T>, CallError> {
-        let _permit = self.call_permit(request.purpose(), Some(policy.until)).await?;
+        let _permit = self.call_permit(request.purpose, Some(policy.until)).await?;
         self.call_unlimited(request, policy).await
     }
 
@@ -238,7 +239,8 @@ impl Client {
         request: Request,
         policy: RetryPolicy,
     ) -> Result<Answer<T>, CallError> {
-        let result = self.retry(policy, request.purpose(), |at| self.exchange(at, &request)).await;
+        let result =
+            self.retry(policy, request.purpose, |at, route| self.exchange(at, route, &request)).await;
         if request.is_read { result.map_err(CallError::without_effect) } else { result }
     }
 
@@ -255,7 +257,9 @@ impl Client {
     pub(crate) async fn open_stream(&self, request: &Request) -> Result<(usize, Response), CallError> {
         let policy = RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, ..self.policy() };
         let opened = self
-            .retry(policy, request.purpose(), |at| async move { Ok((at, self.send(at, request).await?)) })
+            .retry(policy, request.purpose, |at, route| async move {
+                Ok((at, self.send(at, &route, request).await?))
+            })
             .await;
         opened.map_err(CallError::without_effect)
     }
@@ -264,7 +268,7 @@ impl Client {
         &self,
         policy: RetryPolicy,
         purpose: Purpose,
-        try_at: impl Fn(usize) -> F,
+        try_at: impl Fn(usize, Route) -> F,
     ) -> Result<T, CallError>
     where
         F: Future<Output = Result<T, Failure>>,
@@ -273,9 +277,10 @@ impl Client {
         let mut retries = Retries::new(endpoints, &self.shared.transport, purpose, policy.pause_max);
         let (mut timeout, mut overdue) = (policy.first_timeout, FuturesUnordered::new());
         while !time_left().is_zero() {
-            let (at, patience) = (endpoints.current(), policy.patience(timeout, time_left()));
-            let mut request =
-                Box::pin(within(policy.timeout_max, try_at(at)).map(move |result| (at, result)));
+            let ((at, route), patience) = (retries.next_route(), policy.patience(timeout, time_left()));
+            let mut request = Box::pin(
+                within(policy.timeout_max, try_at(at, route.clone())).map(move |result| (at, result)),
+            );
             let failure = tokio::select! {
                 biased;
                 (_, result) = &mut request => match result {
@@ -288,6 +293,19 @@ impl Client {
                     overdue.extend(policy.is_renewal.then_some(request));
                     Failure::timed_out(patience)
                 }
+            };
+            let failure = match failure {
+                Failure::NeedsLookup => {
+                    let patience = policy.lookup_patience(time_left());
+                    tokio::select! {
+                        result = self.late_answer(&mut overdue) => return result,
+                        resolved = retries.resolve(at, route, patience) => match resolved {
+                            Ok(()) => continue,
+                            Err(failure) => failure,
+                        },
+                    }
+                }
+                failure => failure,
             };
             let pause = retries.record(at, failure, time_left())?;
             if retries.may_have_happened && !policy.is_idempotent {
@@ -323,10 +341,11 @@ impl Client {
     pub(crate) async fn exchange<T: DeserializeOwned>(
         &self,
         at: usize,
+        route: Route,
         request: &Request,
     ) -> Result<Answer<T>, Failure> {
         let sent = self.now();
-        let json = read_body(self.send(at, request).await?).await?;
+        let json = read_body(self.send(at, &route, request).await?).await?;
         match serde_json::from_slice(&json) {
             Ok(value) => Ok(Answer { value, json, sent }),
             Err(error) => Err(Failure::Protocol(format!("status 200 with an unexpected body ({error})"))),
@@ -334,14 +353,15 @@ impl Client {
     }
 
     /// Returns a response with status 200.
-    async fn send(&self, at: usize, request: &Request) -> Result<Response, Failure> {
+    async fn send(&self, at: usize, route: &Route, request: &Request) -> Result<Response, Failure> {
         let Shared { endpoints, transport, api_key, .. } = &*self.shared;
-        let response = transport.send(endpoints.url(at), request, api_key.as_ref()).await?;
+        let response = transport.send(endpoints.url(at), route, request, api_key.as_ref()).await?;
         endpoints.record_answer(at, self.now());
         let retry_after = number_header(&response, "retry-after").map(Duration::from_secs);
-        match response.status().as_u16() {
-            200 => Ok(response),
-            status => Err(Failure::of_answer(status, retry_after, &read_body(response).await?)),
-        }
+        let failure = match response.status().as_u16() {
+            200 => return Ok(response),
+            status => Failure::of_answer(status, retry_after, &read_body(response).await?),
+        };
+        Err(if matches!(route, Route::Remembered(_)) { failure.at_remembered_address() } else { failure })
     }
 }

@@ -15,8 +15,10 @@ use super::grant::{GrantBody, verify};
 use super::target::Target;
 use crate::client::Client;
 use crate::http::classify::Failure;
+use crate::http::lookup::LOOKUP_PATIENCE;
 use crate::http::request::Purpose;
 use crate::http::retry::{Retries, RetryPolicy};
+use crate::http::route::Route;
 use crate::http::transport::within;
 use crate::model::answer::Answer;
 use crate::model::error::CallError;
@@ -111,13 +113,23 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
 
     async fn retry(&mut self) -> Result<Answer<T>, CallError> {
         loop {
-            let at = self.send();
+            let (at, route) = self.retries.next_route();
+            self.send(at, route.clone());
             let failure = match self.newest_answer().await {
                 Some(Ok(answer)) => return Ok(answer),
+                Some(Err(Failure::NeedsLookup)) => {
+                    match self.retries.resolve(at, route, LOOKUP_PATIENCE.min(self.time_left())).await {
+                        Ok(()) => continue,
+                        Err(failure) => failure,
+                    }
+                }
                 Some(Err(failure)) => failure,
                 None if self.has_timed_out() => return Err(self.retries.unanswered()),
                 None => continue,
             };
+            if !matches!(failure, Failure::SlowLookup) {
+                self.timeout = (self.timeout * 2).min(RetryPolicy::TIMEOUT_MAX);
+            }
             let now = self.client.now();
             self.failing_since = match failure {
                 Failure::RateLimited { .. } if self.deadline.is_none() => None,
@@ -129,7 +141,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
                 }
                 failure => (failure, None),
             };
-            let time_left = self.deadline.map_or(Duration::MAX, |deadline| deadline.since(now));
+            let time_left = self.time_left();
             tokio::time::sleep(self.retries.record(at, failure, time_left)?).await;
             if self.has_timed_out() {
                 return Err(queue_full.map_or_else(|| self.retries.unanswered(), CallError::Refused));
@@ -137,8 +149,12 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
         }
     }
 
-    /// Starts a request to the current endpoint, and returns the index of that endpoint.
-    fn send(&mut self) -> usize {
+    fn time_left(&self) -> Duration {
+        self.deadline.map_or(Duration::MAX, |deadline| deadline.since(self.client.now()))
+    }
+
+    /// Starts a request to endpoint `at`.
+    fn send(&mut self, at: usize, route: Route) {
         let (client, token, now) = (self.client, self.token, self.client.now());
         let wait = self.wait_end.map_or(WAIT_MAX, |end| end.since(now).min(WAIT_MAX));
         let left = self.started.after(client.shared.timeout).since(now);
@@ -147,13 +163,10 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             (true, false) => self.timeout.min(left),
             (false, _) => wait + RetryPolicy::TIMEOUT_MAX,
         };
-        self.timeout = (self.timeout * 2).min(RetryPolicy::TIMEOUT_MAX);
-        let (at, request) = (
-            client.shared.endpoints.current(),
-            self.target.acquire(self.acquire.body(token, wait, self.interval)),
-        );
+        let request = self.target.acquire(self.acquire.body(token, wait, self.interval));
         let answer = Box::pin(async move {
-            verify(within(timeout, client.exchange(at, &request)).await?, token).map_err(Failure::Protocol)
+            verify(within(timeout, client.exchange(at, route, &request)).await?, token)
+                .map_err(Failure::Protocol)
         });
         if self.requests.len() > 1 {
             self.requests.remove(0);
@@ -165,7 +178,6 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             generation: client.shared.transport.generation(),
             answer,
         });
-        at
     }
 
     /// Waits for the result of the newest request. Returns `None` when it is to be replaced.

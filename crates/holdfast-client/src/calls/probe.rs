@@ -6,10 +6,15 @@ use bytes::Bytes;
 use holdfast_api::Member;
 
 use crate::client::Client;
+use crate::http::classify::Failure;
 use crate::http::credentials::{ApiKey, Credentials};
 use crate::http::endpoint::{parse_url, redact_endpoint};
 use crate::http::request::Request;
+use crate::http::route::{Fallback, Route};
 use crate::http::transport::{Tls, Transport, read_body, within};
+
+/// A probe is not retried, so the late result of its lookup can only help the next probe.
+const ANY_LATE_RESULT: Fallback = Fallback::LateResult { not_before: None };
 
 /// The HTTP status of a `GET` without credentials, or an error message: see [`Credentials::probe`].
 pub async fn status_of(url: &str, within: Duration) -> Result<u16, String> {
@@ -18,7 +23,7 @@ pub async fn status_of(url: &str, within: Duration) -> Result<u16, String> {
 
 /// The body of a `GET` of an `http://` URL, or an error message. Any status but 200 is an error.
 pub async fn text_of(url: &str, within: Duration) -> Result<String, String> {
-    text(url, get(&Transport::new(Tls::None, within), url, None, within).await?)
+    text(url, get(&Transport::new(Tls::None, within), url, None, ANY_LATE_RESULT, within).await?)
 }
 
 impl Credentials {
@@ -32,7 +37,7 @@ impl Credentials {
             Self { api_key: None, .. } => Tls::Fixed(Box::new(holdfast_tls::probe_client_config())),
             _ => Tls::Fixed(Box::new(self.tls_config().map_err(|error| error.to_string())?)),
         };
-        Ok(get(&Transport::new(tls, timeout), url, self.api_key.as_ref(), timeout).await?.0)
+        Ok(get(&Transport::new(tls, timeout), url, self.api_key.as_ref(), ANY_LATE_RESULT, timeout).await?.0)
     }
 }
 
@@ -49,13 +54,16 @@ impl Client {
         // A client that uses TLS never sends its key in plain text to an address that it was not given.
         let is_downgrade = self.shared.endpoints.first_https().is_some() && !is_https(&url);
         let key = self.shared.api_key.as_ref().filter(|_| !is_downgrade);
-        text(&url, get(&self.shared.transport, &url, key, timeout).await?)
+        text(&url, get(&self.shared.transport, &url, key, ANY_LATE_RESULT, timeout).await?)
     }
 
     /// Whether the node at an endpoint is ready. A 4xx counts as ready: a proxy may not forward this path.
     pub(crate) async fn is_ready(&self, at: usize, timeout: Duration) -> bool {
         let url = format!("{}/readyz", self.shared.endpoints.url(at));
-        get(&self.shared.transport, &url, None, timeout).await.is_ok_and(|(status, _)| status < 500)
+        // Slow DNS must not make a waiter leave a node that it is already connected to.
+        get(&self.shared.transport, &url, None, Fallback::LastKnown, timeout)
+            .await
+            .is_ok_and(|(status, _)| status < 500)
     }
 }
 
@@ -67,14 +75,24 @@ async fn get(
     transport: &Transport,
     url: &str,
     key: Option<&ApiKey>,
+    fallback: Fallback,
     timeout: Duration,
 ) -> Result<(u16, Bytes), String> {
     let url = parse_url(url).map_err(|error| error.to_string())?;
+    let (host, mut route) = (url.host_str().expect("an http URL has a host"), Route::Unresolved);
     let exchange = async {
-        let response = transport.send(url.as_str(), &Request::get(""), key).await?;
-        Ok((response.status().as_u16(), read_body(response).await?))
+        loop {
+            match transport.send(url.as_str(), &route, &Request::probe(), key).await {
+                Err(Failure::NeedsLookup) => route = route.clone().resolve(host, fallback, timeout).await?,
+                Err(failure) => return Err(failure),
+                Ok(response) => return Ok((response.status().as_u16(), read_body(response).await?)),
+            }
+        }
     };
-    within(timeout, exchange).await.map_err(|failure| format!("no response from {url}: {failure}"))
+    within(timeout, exchange).await.map_err(|failure| {
+        let is_resolving = matches!((&route, &failure), (Route::Resolving(_), Failure::Transient { .. }));
+        format!("no response from {url}: {}", if is_resolving { Failure::SlowLookup } else { failure })
+    })
 }
 
 fn text(url: &str, (status, body): (u16, Bytes)) -> Result<String, String> {

@@ -17,6 +17,12 @@ pub(crate) enum Failure {
     /// The request was not sent.
     #[error("{0}")]
     NotConnected(String),
+    /// The request was not sent, because it needs a new connection and its route has no addresses yet.
+    #[error("the host name has not been resolved yet")]
+    NeedsLookup,
+    /// The request was not sent, because the lookup of its host name is still running.
+    #[error("cannot resolve the host name: the name server did not respond in time")]
+    SlowLookup,
     /// One side refused the TLS handshake. Only another endpoint can help.
     #[error("{0}")]
     Tls(String),
@@ -32,6 +38,9 @@ pub(crate) enum Failure {
     /// The service gave a definite response.
     #[error("{0}")]
     Refused(Box<Refusal>),
+    /// The node at a remembered address does not know the token or the caller, so it may belong to another cluster.
+    #[error("{0}")]
+    MaybeForeign(Box<Refusal>),
 }
 
 impl Failure {
@@ -41,6 +50,20 @@ impl Failure {
 
     pub(crate) fn timed_out(after: Duration) -> Self {
         Self::unknown_outcome(format!("no response within {}", format_duration(after)))
+    }
+
+    /// Reclassifies a failure at a remembered address.
+    pub(crate) fn at_remembered_address(self) -> Self {
+        let Self::Refused(refusal) = self else { return self };
+        let is_unknown = matches!(
+            refusal.code,
+            Some(ErrorCode::NotHolder | ErrorCode::SessionNotFound | ErrorCode::SessionNotYours)
+        );
+        if is_unknown || refusal.is_access_denied() {
+            Self::MaybeForeign(refusal)
+        } else {
+            Self::Refused(refusal)
+        }
     }
 
     /// Classifies a response whose status is not 200. The content type is ignored.

@@ -13,9 +13,7 @@ pub(super) fn describe(error: &reqwest::Error) -> String {
     // reqwest has no methods for these errors of hyper.
     let has_cause = |start: &str| causes(error).any(|cause| cause.to_string().starts_with(start));
     let is_closed = causes(error).any(is_closed) || has_cause("connection closed");
-    if has_cause("dns error") {
-        format!("cannot resolve the host name: {root}")
-    } else if has_cause("invalid HTTP") {
+    if has_cause("invalid HTTP") {
         "the response is not HTTP".into()
     } else if is_closed && error.is_connect() {
         "the connection was closed or reset during the handshake".into()
@@ -49,7 +47,7 @@ fn is_closed(cause: &(dyn Error + 'static)) -> bool {
     )
 }
 
-fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
+pub(super) fn causes(error: &reqwest::Error) -> impl Iterator<Item = &(dyn Error + 'static)> {
     std::iter::successors(error.source(), |&cause| match cause.downcast_ref::<io::Error>() {
         // `io::Error::source` skips the error that it wraps.
         Some(wrapper) => wrapper.get_ref().map(|inner| inner as &(dyn Error + 'static)),

@@ -2,11 +2,15 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use reqwest::Url;
 
+use super::lookup::Lookup;
 use crate::time::clock::Moment;
+
+/// How often a client that is in use looks up the host names of all its endpoints.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Why the endpoints cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -65,6 +69,7 @@ pub(crate) struct Endpoints {
     urls: Vec<Url>,
     current: AtomicUsize,
     last_answers: Mutex<Vec<Option<Moment>>>,
+    refreshed_at: Mutex<Option<Instant>>,
 }
 
 impl Endpoints {
@@ -72,7 +77,8 @@ impl Endpoints {
         if urls.is_empty() {
             return Err(EndpointError::None);
         }
-        Ok(Self { last_answers: Mutex::new(vec![None; urls.len()]), urls, current: AtomicUsize::new(0) })
+        let last_answers = Mutex::new(vec![None; urls.len()]);
+        Ok(Self { urls, current: AtomicUsize::new(0), last_answers, refreshed_at: Mutex::default() })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -97,7 +103,22 @@ impl Endpoints {
         self.urls.iter().position(|url| url.scheme() == "https").map(|at| self.url(at))
     }
 
-    /// The timeout covers name resolution and the TLS handshake, so it is longer where these are needed.
+    /// Looks up all host names in the background if that is due, so that a holder can later fail over without DNS.
+    pub(crate) fn refresh_addresses(&self) {
+        let mut refreshed_at = self.refreshed_at.lock().expect("no holder panics");
+        if refreshed_at.is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL) {
+            *refreshed_at = Some(Instant::now());
+            self.start_lookups();
+        }
+    }
+
+    pub(super) fn start_lookups(&self) {
+        for name in self.urls.iter().filter_map(Url::domain) {
+            Lookup::start(name);
+        }
+    }
+
+    /// The timeout covers all addresses of a host name and the TLS handshake, so it is longer where these are needed.
     pub(crate) fn connect_timeout(&self) -> Duration {
         let is_tcp_only = self.urls.iter().all(|url| url.scheme() == "http" && url.domain().is_none());
         Duration::from_secs(if is_tcp_only { 1 } else { 3 })

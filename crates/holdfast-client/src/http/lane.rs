@@ -1,16 +1,24 @@
 //! A connection pool for one kind of request, with failover between a host's IP addresses.
 
 use std::collections::HashMap;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use holdfast_tls::rustls::ClientConfig;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
+use reqwest::{RequestBuilder, Response};
+
+use super::diagnose::causes;
+use super::lookup::HostAddresses;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 const IDLE_CONNECTIONS_MAX: usize = 8;
 /// TCP keepalive detects a vanished node after about this time, also during a long wait.
 const DEAD_PEER_AFTER: Duration = Duration::from_secs(5);
+
+tokio::task_local! {
+    /// Passes the addresses of a request to the [`Resolver`], because reqwest has no such setting for a single request.
+    static ADDRESSES: Option<HostAddresses>;
+}
 
 #[derive(Debug)]
 pub(super) struct Lane {
@@ -29,19 +37,37 @@ impl Lane {
     }
 
     /// Drops the idle connections and moves on to the host's next address. Ignores failures of requests that began before
-    /// the last reset, because they used the old connections.
-    pub(super) fn reset(&mut self, host: &str, try_began: Instant) {
+    /// the last reset, because they used the old connections. Returns whether it has reset the lane.
+    pub(super) fn reset(&mut self, host: &str, try_began: Instant) -> bool {
         if Some(try_began) < self.reset_at {
-            return;
+            return false;
         }
         self.reset_at = Some(Instant::now());
         *self.resolver.skipped.entry(host.to_owned()).or_default() += 1;
         self.client = http_client(self.config.clone(), self.connect_timeout, self.resolver.clone());
+        true
     }
 }
 
-/// A DNS resolver that rotates a host's addresses after a failure. reqwest alone only tries the next address if it cannot
-/// connect, and a frozen process still accepts connections.
+/// Sends a request. If its URL has a host name and no connection is idle, it connects to one of `addresses`.
+pub(super) async fn send(
+    request: RequestBuilder,
+    addresses: Option<HostAddresses>,
+) -> reqwest::Result<Response> {
+    ADDRESSES.scope(addresses, async { request.send().await }).await
+}
+
+/// Whether [`send`] failed because it needed addresses and had none.
+pub(super) fn needs_addresses(error: &reqwest::Error) -> bool {
+    causes(error).any(|cause| cause.is::<NoAddresses>())
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the request has no addresses")]
+struct NoAddresses;
+
+/// Gives reqwest the addresses of the current request, and rotates them after a failure. reqwest alone only tries the next
+/// address if it cannot connect, and a frozen process still accepts connections.
 #[derive(Clone, Debug, Default)]
 struct Resolver {
     /// For each host, the number of resolved addresses to rotate from the front of the list to the back.
@@ -51,8 +77,9 @@ struct Resolver {
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
         let skipped = self.skipped.get(name.as_str()).copied().unwrap_or_default();
+        let found = ADDRESSES.try_with(Clone::clone).ok().flatten();
         Box::pin(async move {
-            let mut found: Vec<SocketAddr> = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
+            let mut found = found.ok_or(NoAddresses)?.to_vec();
             let first = skipped.checked_rem(found.len()).unwrap_or_default();
             found.rotate_left(first);
             let addresses: Addrs = Box::new(found.into_iter());

@@ -48,7 +48,7 @@ impl Limits {
         match purpose {
             Purpose::Renewal => &self.renewals,
             Purpose::Release => &self.releases,
-            Purpose::Other => &self.others,
+            Purpose::Probe | Purpose::Other => &self.others,
         }
     }
 

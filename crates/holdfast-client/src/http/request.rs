@@ -18,19 +18,38 @@ pub(crate) struct Request {
     pub(crate) json: Option<Bytes>,
     /// Whether the request is read-only.
     pub(crate) is_read: bool,
+    pub(crate) purpose: Purpose,
 }
 
-/// Renewals and releases have their own connections and limits.
+/// Selects the connections and the limit that a request uses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Purpose {
     Renewal,
     Release,
+    /// A health check or a read of metrics.
+    Probe,
     Other,
+}
+
+impl Purpose {
+    /// The last path segment of a write is its action.
+    fn of_write(path: &str) -> Self {
+        match path.split('?').next().unwrap_or_default().rsplit('/').next() {
+            Some("renew") => Self::Renewal,
+            Some("release" | "resign" | "end") => Self::Release,
+            _ => Self::Other,
+        }
+    }
 }
 
 impl Request {
     pub(crate) fn get(path: impl Into<String>) -> Self {
-        Self { method: Method::GET, path: path.into(), json: None, is_read: true }
+        Self { method: Method::GET, path: path.into(), json: None, is_read: true, purpose: Purpose::Other }
+    }
+
+    /// A `GET` of the base URL itself.
+    pub(crate) fn probe() -> Self {
+        Self { purpose: Purpose::Probe, ..Self::get("") }
     }
 
     pub(crate) fn post(path: impl Into<String>, body: &impl Serialize) -> Self {
@@ -39,23 +58,13 @@ impl Request {
 
     /// A read that needs a body.
     pub(crate) fn ask(path: impl Into<String>, body: &impl Serialize) -> Self {
-        Self { is_read: true, ..Self::post(path, body) }
+        Self { is_read: true, purpose: Purpose::Other, ..Self::post(path, body) }
     }
 
     pub(crate) fn new(method: Method, path: impl Into<String>, body: &impl Serialize) -> Self {
         let json = serde_json::to_vec(body).expect("requests of the API have string keys only");
-        Self { method, path: path.into(), json: Some(json.into()), is_read: false }
-    }
-
-    /// Classifies the request. For a write, the last path segment is the action.
-    pub(crate) fn purpose(&self) -> Purpose {
-        let route = self.path.split('?').next().unwrap_or_default();
-        match route.rsplit('/').next() {
-            _ if self.is_read => Purpose::Other,
-            Some("renew") => Purpose::Renewal,
-            Some("release" | "resign" | "end") => Purpose::Release,
-            _ => Purpose::Other,
-        }
+        let path = path.into();
+        Self { method, purpose: Purpose::of_write(&path), path, json: Some(json.into()), is_read: false }
     }
 
     /// Adds a query parameter, if it has a value.

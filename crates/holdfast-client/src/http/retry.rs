@@ -4,7 +4,9 @@ use std::time::{Duration, Instant};
 
 use super::classify::Failure;
 use super::endpoint::Endpoints;
+use super::lookup::LOOKUP_PATIENCE;
 use super::request::Purpose;
+use super::route::{Fallback, Route};
 use super::transport::Transport;
 use crate::model::error::{CallError, Unanswered};
 use crate::time::backoff::{self, Backoff};
@@ -59,6 +61,12 @@ impl RetryPolicy {
         let share = if self.is_renewal { (time_left / 3).max(Self::TIMEOUT_MIN) } else { time_left };
         timeout.min(share).min(time_left)
     }
+
+    /// How long to wait for the lookup of one host name. Unlike a request's timeout it does not grow, because the lookup
+    /// continues while the call tries other endpoints.
+    pub(crate) fn lookup_patience(&self, time_left: Duration) -> Duration {
+        self.patience(self.first_timeout.min(LOOKUP_PATIENCE), time_left)
+    }
 }
 
 /// The failures of one call so far.
@@ -66,6 +74,10 @@ pub(crate) struct Retries<'a> {
     endpoints: &'a Endpoints,
     transport: &'a Transport,
     purpose: Purpose,
+    fallback: Fallback,
+    /// The endpoint and route of a request that is to be sent again after a lookup.
+    resumed: Option<(usize, Route)>,
+    is_lookup_slow: bool,
     /// A lower bound on the start time of the current request.
     since: Instant,
     backoff: Backoff,
@@ -87,12 +99,38 @@ impl<'a> Retries<'a> {
             endpoints,
             transport,
             purpose,
+            fallback: Fallback::of_call(purpose),
+            resumed: None,
+            is_lookup_slow: false,
             since: Instant::now(),
             backoff,
             failures: Vec::new(),
             protocol_errors: 0,
             may_have_happened: false,
         }
+    }
+
+    /// The endpoint and the route for the next request.
+    pub(crate) fn next_route(&mut self) -> (usize, Route) {
+        self.endpoints.refresh_addresses();
+        self.resumed.take().unwrap_or_else(|| (self.endpoints.current(), Route::Unresolved))
+    }
+
+    /// Call this after [`Failure::NeedsLookup`], and send the request again if it succeeds.
+    pub(crate) async fn resolve(
+        &mut self,
+        at: usize,
+        route: Route,
+        patience: Duration,
+    ) -> Result<(), Failure> {
+        let route = route.resolve(self.endpoints.host(at), self.fallback, patience).await?;
+        // The other names are probably slow too, and a failover should not wait for them one after another.
+        let was_slow = std::mem::replace(&mut self.is_lookup_slow, route.is_slow());
+        if self.is_lookup_slow && !was_slow {
+            self.endpoints.start_lookups();
+        }
+        self.resumed = Some((at, route));
+        Ok(())
     }
 
     /// Records a failure at endpoint `at`. Returns the pause before the retry, or the error that ends the call.
@@ -123,7 +161,19 @@ impl<'a> Retries<'a> {
                 self.transport.reset(self.endpoints.host(at), self.purpose, self.since);
                 self.since = Instant::now();
             }
-            Failure::NotConnected(_) | Failure::Tls(_) => {}
+            Failure::MaybeForeign(refusal) => {
+                // Later requests would trust this connection, because only the request that opened it knows its route.
+                self.transport.reset(self.endpoints.host(at), self.purpose, Instant::now());
+                let mut others = self.failures.iter().filter(|(other, _)| *other != at);
+                if self.endpoints.len() == 1
+                    || others.any(|(_, last)| matches!(last, Failure::MaybeForeign(_)))
+                {
+                    return Err(CallError::Refused(refusal.clone()));
+                }
+            }
+            // The wait for the lookup was pause enough.
+            Failure::SlowLookup => pause = Duration::ZERO,
+            Failure::NeedsLookup | Failure::NotConnected(_) | Failure::Tls(_) => {}
         }
         if !matches!(failure, Failure::RateLimited { .. }) {
             self.endpoints.fail_over(at);
@@ -160,8 +210,15 @@ impl<'a> Retries<'a> {
     }
 
     pub(crate) fn unanswered(&self) -> CallError {
-        let said =
-            self.failures.iter().map(|(at, last)| (self.endpoints.url(*at).to_owned(), last.to_string()));
+        // The deadline may have passed during the first lookup for an endpoint.
+        let unresolved = match &self.resumed {
+            Some((at, Route::Resolving(_))) if self.failures.iter().all(|(known, _)| known != at) => {
+                Some((*at, Failure::SlowLookup))
+            }
+            _ => None,
+        };
+        let failures = self.failures.iter().chain(&unresolved);
+        let said = failures.map(|(at, last)| (self.endpoints.url(*at).to_owned(), last.to_string()));
         CallError::Unanswered(Unanswered { may_have_happened: self.may_have_happened, said: said.collect() })
     }
 }

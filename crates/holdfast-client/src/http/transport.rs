@@ -12,8 +12,9 @@ use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use super::classify::Failure;
 use super::credentials::ApiKey;
 use super::diagnose::{describe, explain_without_certificates};
-use super::lane::Lane;
+use super::lane::{self, Lane};
 use super::request::{Purpose, Request};
+use super::route::Route;
 
 /// The largest body that is read. A full page of locks with full queues fits.
 const BODY_LEN_MAX: usize = 64 * 1024 * 1024;
@@ -36,10 +37,13 @@ pub(crate) enum Tls {
 }
 
 /// The connections for one generation of the certificate directory.
+///
+/// Holders and probes may connect to a remembered address, so an acquire must never reuse their connections.
 #[derive(Debug)]
 struct Pool {
     /// Reserved for renewals and releases, so that waiting requests cannot occupy their connections.
     holders: Lane,
+    probes: Lane,
     others: Lane,
     handshake: Option<Handshake>,
     generation: u64,
@@ -65,6 +69,7 @@ impl Pool {
         };
         Self {
             holders: Lane::new(config.clone(), connect_timeout),
+            probes: Lane::new(config.clone(), connect_timeout),
             others: Lane::new(config, connect_timeout),
             handshake,
             generation,
@@ -74,6 +79,7 @@ impl Pool {
     fn lane(&mut self, purpose: Purpose) -> &mut Lane {
         match purpose {
             Purpose::Renewal | Purpose::Release => &mut self.holders,
+            Purpose::Probe => &mut self.probes,
             Purpose::Other => &mut self.others,
         }
     }
@@ -103,20 +109,25 @@ impl Transport {
     /// Call this after a failed request. The retry uses a new connection, because a load balancer may have dropped the idle
     /// ones too.
     pub(crate) fn reset(&self, host: &str, purpose: Purpose, try_began: Instant) {
-        self.pool().lane(purpose).reset(host, try_began);
+        let mut pool = self.pool();
+        // A waiter's probes must move to the same address as the waiter.
+        if pool.lane(purpose).reset(host, try_began) && matches!(purpose, Purpose::Other) {
+            pool.probes.reset(host, Instant::now());
+        }
     }
 
     /// Returns when the head of the response has arrived.
     pub(crate) async fn send(
         &self,
         base: &str,
+        route: &Route,
         request: &Request,
         key: Option<&ApiKey>,
     ) -> Result<Response, Failure> {
         let url = format!("{base}{}", request.path);
         let (client, handshake) = {
             let mut pool = self.pool();
-            (pool.lane(request.purpose()).client.clone(), pool.handshake.clone())
+            (pool.lane(request.purpose).client.clone(), pool.handshake.clone())
         };
         let mut builder = client.request(request.method.clone(), url).header(ACCEPT, "application/json");
         if let Some(key) = key {
@@ -129,7 +140,8 @@ impl Transport {
             Some(handshake) => handshake.explain(error),
             None => explain_without_certificates(error),
         };
-        builder.send().await.map_err(|error| match explain(&error) {
+        lane::send(builder, route.addresses()).await.map_err(|error| match explain(&error) {
+            _ if lane::needs_addresses(&error) => Failure::NeedsLookup,
             Some(why) => Failure::Tls(why),
             None if error.is_connect() || error.is_builder() => Failure::NotConnected(describe(&error)),
             None => Failure::unknown_outcome(describe(&error)),

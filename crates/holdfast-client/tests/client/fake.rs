@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -20,6 +21,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
+
+const ANY_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// A request, as it came in.
 #[derive(Clone, Debug)]
@@ -187,17 +190,24 @@ pub(crate) struct Fake {
 
 impl Fake {
     pub(crate) async fn start(script: impl FnMut(&Seen) -> Reply + Send + 'static) -> Self {
-        Self::listen(None, Box::new(script)).await
+        Self::start_at(ANY_PORT, script).await
+    }
+
+    pub(crate) async fn start_at(
+        address: SocketAddr,
+        script: impl FnMut(&Seen) -> Reply + Send + 'static,
+    ) -> Self {
+        Self::listen(address, None, Box::new(script)).await
     }
 
     pub(crate) async fn start_tls(pki: &Pki, script: impl FnMut(&Seen) -> Reply + Send + 'static) -> Self {
         let tls = NodeTls::open(&pki.0.path().join("n1"), TlsMode::Only, RoleNames::default()).unwrap();
-        Self::listen(Some(tls), Box::new(script)).await
+        Self::listen(ANY_PORT, Some(tls), Box::new(script)).await
     }
 
-    async fn listen(tls: Option<NodeTls>, script: Script) -> Self {
+    async fn listen(address: SocketAddr, tls: Option<NodeTls>, script: Script) -> Self {
         let scheme = if tls.is_some() { "https" } else { "http" };
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let listener = TcpListener::bind(address).await.unwrap();
         let url = format!("{scheme}://{}", listener.local_addr().unwrap());
         let state = Arc::new(State {
             tls,

@@ -9,6 +9,9 @@ mod commands;
 mod connections;
 mod credentials;
 mod dev;
+#[path = "../../../holdfast-client/tests/client/dns.rs"]
+#[allow(dead_code, reason = "the library's tests use the rest")]
+mod dns;
 mod elections;
 mod environment;
 #[path = "../../../holdfast-client/tests/client/fake.rs"]
@@ -16,6 +19,7 @@ mod environment;
 mod fake;
 mod groups;
 mod hold_options;
+mod host_names;
 mod huge_pages;
 mod job_control;
 mod losses;
@@ -27,6 +31,8 @@ mod privileges;
 mod processes;
 mod pty;
 mod released;
+#[path = "../../../holdfast-client/tests/client/rerun.rs"]
+mod rerun;
 mod sessions;
 mod shorthands;
 mod signals;

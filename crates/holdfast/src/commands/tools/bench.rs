@@ -30,7 +30,7 @@ pub(crate) fn run(args: &BenchArgs) -> Result<(), Failure> {
         ));
     }
     let (urls, credentials) = api::checked_connection(&args.connection, "bench.access")?;
-    runtime::single_threaded()?.block_on(run_all(args, &urls, &credentials))
+    runtime::for_client()?.block_on(run_all(args, &urls, &credentials))
 }
 
 async fn run_all(args: &BenchArgs, urls: &[String], credentials: &Credentials) -> Result<(), Failure> {
