@@ -21,7 +21,7 @@ pub mod storage;
 
 /// Backup, restore and recovery, re-exported from the layers that implement them.
 pub mod backup {
-    pub use crate::network::{ProbeResult, SignOfLife};
+    pub use crate::network::{ProbeResult, SignOfLife, UncheckedNode};
     pub use crate::requests::backup::{BACKUPS_AT_ONCE_MAX, Backup, BackupFailure};
     pub use crate::start::recover::{Findings, RecoverError, Recovered, Recovery, Survivor};
     pub use crate::start::restore::{

@@ -4,6 +4,7 @@ pub(crate) mod boots;
 pub(crate) mod bootstrap;
 pub(crate) mod divergence;
 pub(crate) mod former_addresses;
+pub(crate) mod host_names;
 pub(crate) mod member_requests;
 pub(crate) mod members;
 pub(crate) mod other_clusters;

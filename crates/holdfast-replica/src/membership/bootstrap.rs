@@ -21,10 +21,12 @@ use holdfast_core::planted::if_planted;
 use holdfast_core::{ClusterId, ClusterVersion, LockTable, StorageId};
 use openraft::rt::WatchReceiver;
 use openraft::storage::Snapshot;
+use openraft_rt::Select2;
 use serde::{Deserialize, Serialize};
 
 use crate::apply::effects::Effects;
 use crate::membership::boots::BootTracker;
+use crate::network::limits::LOOKUP_TIMEOUT;
 use crate::network::{ClusterAncestry, messages};
 use crate::propose::error::Unanswered;
 use crate::raft::codec;
@@ -48,6 +50,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(1);
 const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// After a slow DNS lookup, the first call can fail because the link is backing off or is still connecting.
+const ASKS_AFTER_SLOW_LOOKUP: u32 = 3;
 /// Obstacles are logged only after this many rounds, because nodes do not start simultaneously.
 const QUIET_ROUNDS: u32 = 5;
 
@@ -180,10 +184,59 @@ impl<R: Runtime> Bootstrap<R> {
         self.storage.log.last().is_some_and(has_all) && self.stage() == Stage::Over && !self.node.is_refused()
     }
 
+    /// The other members, or the other listed nodes if this node has no membership yet.
+    pub(crate) fn expected_peers(&self) -> Vec<PeerAddress> {
+        match self.consensus.membership().voters().is_empty() {
+            true => addresses(&self.first_members, self.node.id),
+            false => self.consensus.others(),
+        }
+    }
+
+    /// Asks the other members for their introductions, and does not mistake slow DNS for an unreachable peer.
+    ///
+    /// It stops waiting for lookups soon after a majority has responded, so that the name of a dead machine cannot delay
+    /// an election.
+    async fn introductions_of_members(&self) -> Vec<Option<Introduction>> {
+        let (others, voters) = (self.consensus.others(), self.consensus.membership().voters());
+        let responding_voters = Watched::new(usize::from(voters.contains(&self.node.id)));
+        let has_waited_enough = || async {
+            responding_voters.wait_for(|responding| *responding > voters.len() / 2).await;
+            R::sleep(ASK_TIMEOUT * ASKS_AFTER_SLOW_LOOKUP).await;
+        };
+        let (responding_voters, voters) = (&responding_voters, &voters);
+        let ask = |peer: PeerAddress| async move {
+            let intro = match self.transport.wait_for_dns(&peer, ASK_TIMEOUT).await {
+                Ok(()) => self.introduction_of(&peer).await.ok(),
+                Err(_) => match R::select2(self.ask_after_slow_lookup(&peer), has_waited_enough()).await {
+                    Select2::First(intro) => intro,
+                    Select2::Second(()) => None,
+                },
+            };
+            if intro.is_some() && voters.contains(&peer.node) {
+                responding_voters.change(|responding| {
+                    *responding += 1;
+                    true
+                });
+            }
+            intro
+        };
+        join_all(others.into_iter().map(ask)).await
+    }
+
+    async fn ask_after_slow_lookup(&self, peer: &PeerAddress) -> Option<Introduction> {
+        self.transport.wait_for_dns(peer, LOOKUP_TIMEOUT).await.ok()?;
+        for _ in 0..ASKS_AFTER_SLOW_LOOKUP {
+            if let Ok(intro) = self.introduction_of(peer).await {
+                return Some(intro);
+            }
+            R::sleep(ASK_TIMEOUT).await;
+        }
+        None
+    }
+
     /// Asks the reachable peers how much of the log this node had stored.
     async fn fetch_stored_index(&self) {
-        let others = self.consensus.others();
-        let intro = join_all(others.iter().map(|peer| self.introduction_of(peer))).await;
+        let intro = self.introductions_of_members().await;
         let cluster = self.effects.progress.get().cluster;
         let is_of_ours = |intro: &Introduction| match cluster {
             Some(_) => intro.cluster == cluster,

@@ -18,6 +18,7 @@ use crate::apply::effects::Effects;
 use crate::leader::leader_transfer::{LeaderTransfer, Unfit};
 use crate::leader::reports::Reports;
 use crate::network::compatibility::unsupported_version;
+use crate::network::limits::LOOKUP_SLOW_AFTER;
 use crate::network::messages::{self, ChangeRefusal, ForceMode, NodeReport, OperateReply, OperatorRequest};
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::{Consensus, MemberList};
@@ -82,6 +83,12 @@ pub(crate) struct Members<R: Runtime> {
 
 impl<R: Runtime> Members<R> {
     pub(crate) async fn lead_change(&self, request: &OperatorRequest, timeout: Duration) -> OperateReply {
+        if let OperatorRequest::Join { node, addr, .. } = request
+            && let Err(why) = self.resolve_new_address(*node, addr).await
+        {
+            // This reply is retried, whereas a refusal would make the joining node exit.
+            return OperateReply::NotLeader(why);
+        }
         let changed = match request {
             OperatorRequest::Transfer { to } => self.lead_transfer(*to, timeout).await,
             OperatorRequest::Removed | OperatorRequest::Pinned => {
@@ -93,6 +100,17 @@ impl<R: Runtime> Members<R> {
             },
         };
         changed.unwrap_or_else(OperateReply::Refused)
+    }
+
+    /// Fails while slow DNS keeps the leader from checking a node's new address. The lookup continues meanwhile.
+    async fn resolve_new_address(&self, node: NodeId, addr: &str) -> Result<(), String> {
+        if node == self.node.id || self.consensus.membership().addr(node) == Some(addr) {
+            return Ok(());
+        }
+        let peer = PeerAddress { node, addr: addr.into() };
+        let resolved = self.transport.wait_for_dns(&peer, LOOKUP_SLOW_AFTER).await;
+        resolved
+            .map_err(|why| format!("the leader, node {}, cannot reach node {node} yet: {why}", self.node.id))
     }
 
     /// A retry of the change in progress has an unknown outcome. Any other request is rejected.

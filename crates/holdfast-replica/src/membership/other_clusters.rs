@@ -14,6 +14,7 @@ use openraft_rt::Instant as _;
 
 use crate::apply::effects::Effects;
 use crate::membership::bootstrap::Bootstrap;
+use crate::network::limits::LOOKUP_TIMEOUT;
 use crate::network::{ClusterAncestry, Hello};
 use crate::propose::error::Unanswered;
 use crate::raft::consensus::Consensus;
@@ -28,6 +29,8 @@ const POLL_ALONE_EVERY: Duration = Duration::from_millis(500);
 /// A single-node cluster resumes granting after the other node has been silent this long, so that one lost response has
 /// no effect.
 const REFUSES_FOR: Duration = Duration::from_secs(2);
+/// How long a single-node cluster delays its start for slow DNS. A silent first name server costs 5 s by default.
+const STARTUP_DNS_PATIENCE: Duration = Duration::from_secs(6);
 /// A node that was not seen for this long counts as stopped.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
 
@@ -185,13 +188,37 @@ impl<R: Runtime> OtherClusters<R> {
         }
     }
 
+    /// Periodically asks the outsiders that have host names, each as soon as its lookup finishes. Never returns.
+    ///
+    /// [`Self::run`] does not wait for slow lookups, because one name that hangs must not delay its other probes. It
+    /// reuses the connections that this task opens.
+    pub(crate) async fn follow_slow_lookups(self: Arc<Self>) {
+        loop {
+            let named: Vec<_> = self.outsiders().into_iter().filter(PeerAddress::has_host_name).collect();
+            join_all(named.iter().map(|peer| self.ask_after_lookup(peer, LOOKUP_TIMEOUT))).await;
+            R::sleep(POLL_EVERY).await;
+        }
+    }
+
+    /// Asks all outsiders once, before a single-node cluster starts to grant locks.
+    pub(crate) async fn ask_outsiders_at_startup(&self) {
+        let asked = self.outsiders();
+        join_all(asked.iter().map(|peer| self.ask_after_lookup(peer, STARTUP_DNS_PATIENCE))).await;
+    }
+
+    async fn ask_after_lookup(&self, peer: &PeerAddress, patience: Duration) {
+        if self.bootstrap.transport.wait_for_dns(peer, patience).await.is_ok() {
+            self.ask(peer).await;
+        }
+    }
+
     /// Whether the cluster has one voter.
     pub(crate) fn is_alone(&self) -> bool {
         self.consensus.membership().voters().len() == 1
     }
 
     /// Asks all outsiders which cluster they belong to. Takes at most half a second.
-    pub(crate) async fn ask_outsiders(&self) {
+    async fn ask_outsiders(&self) {
         let asked = self.outsiders();
         join_all(asked.iter().map(|peer| self.ask(peer))).await;
     }

@@ -28,6 +28,10 @@ impl AddressBook {
 }
 
 impl Transport for AddressBook {
+    fn wait_for_dns(&self, to: &PeerAddress, patience: Duration) -> BoxFuture<'static, Result<(), String>> {
+        self.transport.wait_for_dns(to, patience)
+    }
+
     fn call_exactly(
         &self,
         to: &PeerAddress,

@@ -1,6 +1,7 @@
 //! Connects to a peer, runs the handshake and verifies the peer.
 
 use std::io;
+use std::net::SocketAddr;
 
 use holdfast_core::ClusterVersion;
 use holdfast_tls::TlsMode;
@@ -8,11 +9,14 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::codes::lane_number;
+use super::connect::connect_any;
 use super::handshake::{HandshakeError, Opening, Reply};
 use super::identity::{ClusterAncestry, Hello};
-use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT};
+use super::last_known::addresses_of_member;
+use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, LOOKUP_SLOW_AFTER};
 use super::link::Link;
 use super::refusal::{Refusal, RefusalReason};
+use super::resolver::LookupError;
 use super::stream::set_options;
 use super::tls::{PeerStream, certificate_refusal};
 use crate::runtime::directory_refusal::DirectoryRefusal;
@@ -25,6 +29,10 @@ pub(super) struct Connection {
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DialError {
+    #[error(transparent)]
+    Lookup(#[from] LookupError),
+    #[error("DNS is slow or down, and the node was not found at its last known address {address}: {cause}")]
+    LastKnownAddress { address: SocketAddr, cause: String },
     #[error("no connection within {CONNECT_TIMEOUT:?}")]
     ConnectTimeout,
     #[error("{0}")]
@@ -49,16 +57,27 @@ impl DialError {
     }
 }
 
+/// Only a member may be dialled at its last known address. For any other node, such as one that a split-brain probe
+/// asks, only DNS can say which machine is meant.
 pub(super) async fn dial(link: &Link) -> Result<Connection, DialError> {
-    let stream = connect(link).await?;
+    let addresses = match link.to.has_host_name() && link.peering.directory.has_member(link.to.node) {
+        true => addresses_of_member(link).await?,
+        false => link.peering.resolver.resolve(&link.to.addr, LOOKUP_SLOW_AFTER).await?,
+    };
+    open(link, connect(link, &addresses).await?).await
+}
+
+/// Runs the TLS handshake and the peer handshake on a new connection.
+pub(super) async fn open(link: &Link, stream: TcpStream) -> Result<Connection, DialError> {
     let handshakes = async { handshake(link, secure(link, stream).await?).await };
     timeout(HANDSHAKE_TIMEOUT, handshakes).await.map_err(|_| DialError::HandshakeTimeout)?
 }
 
-async fn connect(link: &Link) -> Result<TcpStream, DialError> {
-    let connecting = TcpStream::connect(&link.to.addr);
-    let stream = timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| DialError::ConnectTimeout)?;
-    let stream = stream.map_err(DialError::Io)?;
+pub(super) async fn connect(link: &Link, addresses: &[SocketAddr]) -> Result<TcpStream, DialError> {
+    let stream = connect_any(addresses, CONNECT_TIMEOUT).await.map_err(|error| match error.kind() {
+        io::ErrorKind::TimedOut => DialError::ConnectTimeout,
+        _ => DialError::Io(error),
+    })?;
     set_options(&stream, link.lane).map_err(DialError::Io)?;
     Ok(stream)
 }
@@ -67,6 +86,7 @@ async fn connect(link: &Link) -> Result<TcpStream, DialError> {
 /// TCP.
 async fn secure(link: &Link, stream: TcpStream) -> Result<PeerStream, DialError> {
     let Some(tls) = &link.peering.tls else { return Ok(PeerStream::Plain(stream)) };
+    let address = stream.peer_addr().map_err(DialError::Io)?;
     let handshake = tls.peer_handshake();
     let error = match PeerStream::connect(handshake.clone(), stream).await {
         Ok(stream) => return Ok(stream),
@@ -75,7 +95,7 @@ async fn secure(link: &Link, stream: TcpStream) -> Result<PeerStream, DialError>
     match (certificate_refusal(&handshake, &error), tls.mode()) {
         // A fallback would hide the wrong certificate until `tls = "only"`.
         (Some(refusal), _) => Err(DialError::Rejected(refusal)),
-        (None, TlsMode::Both) => connect(link).await.map(PeerStream::Plain),
+        (None, TlsMode::Both) => connect(link, &[address]).await.map(PeerStream::Plain),
         (None, TlsMode::Only) => {
             let text = format!(
                 "the peer ended the TLS handshake ({error}). If it has no certificates yet, start this node with --tls both"

@@ -7,19 +7,33 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, FutureExt};
 
-use super::dial::dial;
+use super::dial::{connect, open};
 use super::identity::{Hello, PeerIdentity};
+use super::limits::LOOKUP_TIMEOUT;
 use super::link::Link;
 use super::peering::Peering;
 use crate::runtime::env::{PeerAddress, PeerLane};
 
 /// Runs the handshake of an inquiry, and hangs up. Returns `None` unless a node with that id answers.
+///
+/// It waits for a slow DNS lookup, and never uses a last known address.
 pub(crate) fn greet(peering: &Peering, to: PeerAddress) -> BoxFuture<'static, Option<Hello>> {
+    let link = inquiry_link(peering, to);
+    async move {
+        let addresses = link.peering.resolver.resolve(&link.to.addr, LOOKUP_TIMEOUT).await.ok()?;
+        let stream = connect(&link, &addresses).await.ok()?;
+        Some(open(&link, stream).await.ok()?.theirs)
+    }
+    .boxed()
+}
+
+/// Creates a link for one handshake, which disturbs neither this node's other connections nor its counters.
+pub(super) fn inquiry_link(peering: &Peering, to: PeerAddress) -> Link {
     let ours = peering.identity.hello();
     let mut peering = peering.clone();
-    // Use a different storage id. A listener allows one inquiry connection per storage id, and a copy of this data
-    // directory may be using it.
-    peering.identity = Arc::new(PeerIdentity::new(Hello { storage: !ours.storage, ..ours }));
+    // Use a random storage id. A listener allows one inquiry connection per storage id, and another inquiry or a copy of
+    // this data directory may be using the real one.
+    peering.identity = Arc::new(PeerIdentity::new(Hello { storage: rand::random(), ..ours }));
     peering.stats = Arc::default();
-    async move { Some(dial(&Link::new(to, PeerLane::Inquiry, peering)).await.ok()?.theirs) }.boxed()
+    Link::new(to, PeerLane::Inquiry, peering)
 }

@@ -7,8 +7,27 @@ use crate::runtime::env::PeerLane;
 /// The handshake timeout on both sides.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a TCP connect may take, name look-up included.
+/// How long a TCP connect to one address may take.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a connect to one address of a host may take before the next address is tried too.
+pub const CONNECT_STAGGER: Duration = Duration::from_millis(150);
+
+/// How long a DNS lookup may take before a dial uses an earlier result.
+pub const LOOKUP_GRACE: Duration = Duration::from_millis(100);
+
+/// A DNS lookup that takes longer is slow. It is logged, and a dial that has no earlier result stops waiting for it.
+pub const LOOKUP_SLOW_AFTER: Duration = Duration::from_millis(500);
+
+/// How long the result of a slow lookup counts as current. This exceeds the pause of every loop that retries a dial.
+pub const LATE_RESULT_VALIDITY: Duration = Duration::from_secs(2);
+
+/// How long a background check waits for a slow lookup. This is shorter than the time for which a split brain is
+/// reported, so that a name that hangs does not interrupt the report about another node.
+pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(25);
+
+/// The maximum number of host names whose addresses are remembered.
+pub const HOST_NAMES_MAX: usize = 256;
 
 /// Shortest pause after a failed connect.
 pub const BACKOFF_MIN: Duration = Duration::from_millis(20);

@@ -11,8 +11,10 @@ use tokio::sync::broadcast;
 
 use super::admission::{self, Side, is_left_behind};
 use super::identity::{ClusterAncestry, Hello, PeerIdentity};
+use super::last_known::Mismatches;
 use super::limits::DISCONNECTS_MAX;
 use super::refusal::{PeerDirectory, Refusal, RefusalReason};
+use super::resolver::Resolver;
 use super::stats::{LaneStats, PeerStats};
 use super::throttle::Throttle;
 use crate::runtime::env::{NodeId, PeerLane};
@@ -24,6 +26,8 @@ pub struct Peering {
     pub(super) directory: Arc<dyn PeerDirectory>,
     pub(super) stats: Arc<PeerStats>,
     pub(super) tls: Option<NodeTls>,
+    pub(super) resolver: Arc<Resolver>,
+    pub(super) mismatches: Arc<Mismatches>,
     disconnects: broadcast::Sender<NodeId>,
     throttle: Arc<Mutex<Throttle>>,
 }
@@ -36,6 +40,8 @@ impl Peering {
             directory,
             stats: Arc::default(),
             tls: None,
+            resolver: Arc::default(),
+            mismatches: Arc::default(),
             disconnects: broadcast::Sender::new(DISCONNECTS_MAX),
             throttle: Arc::default(),
         }
@@ -50,6 +56,11 @@ impl Peering {
     /// The counters of the peer network.
     pub fn stats(&self) -> Arc<PeerStats> {
         self.stats.clone()
+    }
+
+    /// The resolver that remembers the peers' addresses.
+    pub(crate) fn resolver(&self) -> &Resolver {
+        &self.resolver
     }
 
     /// Reports peers that closed a connection or refuse new ones.

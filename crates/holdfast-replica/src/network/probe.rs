@@ -5,6 +5,7 @@
 //! evicting an existing connection, and the reason shows whether they still have the same data directory.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -17,11 +18,14 @@ use super::codes::lane_number;
 use super::handshake::{HandshakeError, Opening, Reply, read_handshake};
 use super::identity::Hello;
 use super::refusal::RefusalReason;
+use super::resolver::{LookupError, Resolver};
 use crate::network::peering::Peering;
 use crate::runtime::env::{NodeId, PeerAddress, PeerLane};
 
-/// The time limit for all probes together.
+/// The time limit for probing a node, once its address is known.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The system's resolver normally gives up long before this.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A node that may be dead.
 #[derive(Clone, Debug)]
@@ -31,8 +35,8 @@ pub(crate) struct ProbeTarget {
     pub(crate) storage: Option<u128>,
 }
 
-/// Evidence that a node may be running.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Evidence that a node may be running, the strongest first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SignOfLife {
     /// The node responds, and has its registered data directory.
     Answers,
@@ -70,19 +74,46 @@ impl fmt::Display for ProbeResult {
     }
 }
 
-/// Probes all targets concurrently on behalf of the member `from`, and returns those that may be running. Takes at most
-/// 2 s.
+/// A node that could not be probed, because its host name did not resolve. It may be running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UncheckedNode {
+    /// The node's id and address.
+    pub peer: PeerAddress,
+    /// Why the lookup failed.
+    pub error: LookupError,
+}
+
+/// Probes all targets concurrently on behalf of the member `from`. Returns those that may be running, and those that
+/// could not be probed. Takes at most 2 s after the last DNS lookup.
 pub(crate) async fn probe_all(
     from: NodeId,
     cluster: Option<u128>,
     targets: &[ProbeTarget],
-) -> Vec<ProbeResult> {
+) -> (Vec<ProbeResult>, Vec<UncheckedNode>) {
+    let resolver = Resolver::default();
+    let results = join_all(targets.iter().map(|target| probe_host(&resolver, from, cluster, target))).await;
+    let (mut responding, mut unchecked) = (Vec::new(), Vec::new());
+    for (target, result) in targets.iter().zip(results) {
+        let peer = target.peer.clone();
+        match result {
+            Ok(sign) => responding.extend(sign.map(|sign| ProbeResult { peer, sign })),
+            Err(error) => unchecked.push(UncheckedNode { peer, error }),
+        }
+    }
+    (responding, unchecked)
+}
+
+/// Probes every address of the target's host, because the node may be at any of them.
+async fn probe_host(
+    resolver: &Resolver,
+    from: NodeId,
+    cluster: Option<u128>,
+    target: &ProbeTarget,
+) -> Result<Option<SignOfLife>, LookupError> {
+    let addresses = resolver.resolve(&target.peer.addr, LOOKUP_TIMEOUT).await?;
     let until = Instant::now() + PROBE_TIMEOUT;
-    let signs = join_all(targets.iter().map(|target| probe(from, cluster, target, until))).await;
-    let with_peer = |(target, sign): (&ProbeTarget, Option<SignOfLife>)| {
-        Some(ProbeResult { peer: target.peer.clone(), sign: sign? })
-    };
-    targets.iter().zip(signs).filter_map(with_peer).collect()
+    let probes = addresses.into_iter().map(|address| probe(from, cluster, target, address, until));
+    Ok(join_all(probes).await.into_iter().flatten().min())
 }
 
 /// Probes a node in memory, for the simulation.
@@ -99,14 +130,15 @@ async fn probe(
     from: NodeId,
     cluster: Option<u128>,
     target: &ProbeTarget,
+    address: SocketAddr,
     until: Instant,
 ) -> Option<SignOfLife> {
     let inquiry = Hello { node: from, ..hello() };
-    match exchange(target, PeerLane::Inquiry, inquiry, until).await? {
+    match exchange(target, address, PeerLane::Inquiry, inquiry, until).await? {
         ProbeReply::Reply(Reply::Refused { code, .. }) if code == RefusalReason::Lane as u8 => {
             let storage = target.storage.unwrap_or_default();
             let as_itself = Hello { node: target.peer.node, storage, ..hello() };
-            exchange(target, PeerLane::Consensus, as_itself, until).await?.meaning(target, cluster)
+            exchange(target, address, PeerLane::Consensus, as_itself, until).await?.meaning(target, cluster)
         }
         reply => reply.meaning(target, cluster),
     }
@@ -121,8 +153,14 @@ enum ProbeReply {
 }
 
 /// Returns `None` if nothing is listening, or if the listener uses another protocol.
-async fn exchange(target: &ProbeTarget, lane: PeerLane, hello: Hello, until: Instant) -> Option<ProbeReply> {
-    let mut stream = timeout_at(until, TcpStream::connect(&target.peer.addr)).await.ok()?.ok()?;
+async fn exchange(
+    target: &ProbeTarget,
+    address: SocketAddr,
+    lane: PeerLane,
+    hello: Hello,
+    until: Instant,
+) -> Option<ProbeReply> {
+    let mut stream = timeout_at(until, TcpStream::connect(address)).await.ok()?.ok()?;
     let opening = Opening { lane: lane_number(lane), to: target.peer.node, connection: 0, hello };
     let answer = async {
         stream.write_all(&opening.encode()).await.ok()?;
@@ -201,7 +239,7 @@ mod tests {
     }
 
     async fn sign(answer: Option<Vec<u8>>) -> Option<SignOfLife> {
-        probe_all(1, Some(CLUSTER), &[listener(answer).await]).await.first().map(|signs| signs.sign)
+        probe_all(1, Some(CLUSTER), &[listener(answer).await]).await.0.first().map(|signs| signs.sign)
     }
 
     #[tokio::test]
@@ -235,13 +273,14 @@ mod tests {
     async fn a_silent_listener_may_be_a_frozen_node() {
         let target = listener(None).await;
         let until = Instant::now() + Duration::from_millis(700);
-        assert_eq!(probe(1, None, &target, until).await, Some(SignOfLife::Silent));
+        let address = target.peer.addr.parse().unwrap();
+        assert_eq!(probe(1, None, &target, address, until).await, Some(SignOfLife::Silent));
     }
 
     #[tokio::test]
     async fn a_closed_port_is_no_sign_of_life() {
         let addr = test_support::reserve_port(std::net::Ipv4Addr::LOCALHOST).to_string();
         let target = ProbeTarget { peer: PeerAddress { node: 2, addr }, storage: None };
-        assert_eq!(probe_all(1, None, &[target]).await, []);
+        assert_eq!(probe_all(1, None, &[target]).await, (vec![], vec![]));
     }
 }

@@ -127,6 +127,12 @@ pub trait PeerDirectory: Send + Sync + 'static {
         false
     }
 
+    /// Whether the membership includes this id. Must not block.
+    fn has_member(&self, node: NodeId) -> bool {
+        let _ = node;
+        false
+    }
+
     /// Called when a node of another cluster is seen. Must not block.
     fn on_other_cluster(&self, node: NodeId, ancestry: &ClusterAncestry) {
         let _ = (node, ancestry);

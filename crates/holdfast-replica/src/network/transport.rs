@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::driver::drive;
 use super::link::{Link, PendingCall};
 use super::peering::Peering;
+use super::resolver::LookupError;
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Transport};
 
 /// Calls peers over TCP, with one kept-alive connection for each peer and lane.
@@ -104,6 +105,17 @@ impl Transport for TcpTransport {
                 Err(error) => Err(error),
             };
             answer.inspect_err(|error| stats.lane(lane).failed(error))
+        }
+        .boxed()
+    }
+
+    fn wait_for_dns(&self, to: &PeerAddress, patience: Duration) -> BoxFuture<'static, Result<(), String>> {
+        let (resolver, address) = (self.peering.resolver.clone(), to.addr.clone());
+        async move {
+            match resolver.resolve(&address, patience).await {
+                Ok(_) | Err(LookupError::Failed { was_slow: false, .. }) => Ok(()),
+                Err(error) => Err(error.to_string()),
+            }
         }
         .boxed()
     }

@@ -4,6 +4,7 @@
 //! [`crate::network`] and [`crate::storage::node_store`] use the operating system directly.
 
 use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -96,6 +97,13 @@ pub struct PeerAddress {
     pub node: NodeId,
     /// `HOST:PORT` of its peer listener.
     pub addr: String,
+}
+
+impl PeerAddress {
+    /// Whether the address needs a DNS lookup.
+    pub(crate) fn has_host_name(&self) -> bool {
+        self.addr.parse::<SocketAddr>().is_err()
+    }
 }
 
 /// Calls of one lane share a connection; lanes do not wait for each other.
@@ -198,6 +206,15 @@ pub trait Transport: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         self.call(to, lane, kind, body, timeout)
+    }
+
+    /// Waits up to `patience` for the DNS lookup of the peer's host name, so that the next call can use the result.
+    ///
+    /// Fails with the reason if DNS is slow or does not respond. A failed call then says nothing about the peer. A name
+    /// that is promptly reported as unknown is not an error here, and fails the call instead.
+    fn wait_for_dns(&self, to: &PeerAddress, patience: Duration) -> BoxFuture<'static, Result<(), String>> {
+        let _ = (to, patience);
+        Box::pin(std::future::ready(Ok(())))
     }
 }
 

@@ -74,6 +74,10 @@ impl<R: Runtime> PeerDirectory for Directory<R> {
         self.registered_storage(hello.node).is_some_and(|storage| storage.0 == hello.storage)
     }
 
+    fn has_member(&self, node: NodeId) -> bool {
+        self.inner().is_some_and(|inner| inner.consensus.membership().addr(node).is_some())
+    }
+
     fn on_other_cluster(&self, node: NodeId, ancestry: &ClusterAncestry) {
         if let Some(inner) = self.inner() {
             inner.other_clusters.note_other_cluster(node, ancestry);

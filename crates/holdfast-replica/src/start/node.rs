@@ -13,6 +13,7 @@ use openraft_rt_tokio::TokioRuntime;
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::leader::changes::Promotion;
 use crate::leader::waiter_liveness::send_waiters_away;
+use crate::membership::host_names;
 use crate::network::{self, AddressBook, Peering, TcpTransport};
 use crate::raft::poison::PoisonEntry;
 use crate::requests::replica::Replica;
@@ -124,6 +125,8 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     let other_clusters = &replica.0.other_clusters;
     other_clusters.remember_addresses(); // Before this node announces a new one.
     tasks.start_finite("former addresses", other_clusters.clone().watch_addresses(peering.clone()));
+    tasks.start("host names", host_names::refresh(replica.0.bootstrap.clone(), peering.clone()));
+    tasks.start("slow lookups", other_clusters.clone().follow_slow_lookups());
     let (service, closing) = (replica.service(), tasks.closing());
     tasks.start_graceful("peers", async move {
         network::serve(peering, listener, service, closing.closed()).await
@@ -142,7 +145,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     tasks.start("identity", async move { followed.update_identity(&identity).await });
     // Last, because the listed nodes may be asking this one at the same time.
     if other_clusters.is_alone() {
-        other_clusters.ask_outsiders().await;
+        other_clusters.ask_outsiders_at_startup().await;
     }
     Ok(replica)
 }

@@ -34,8 +34,8 @@ impl std::fmt::Debug for Recovery {
 }
 
 impl Recovery {
-    /// Reads the data directory and probes the other voters, for at most 2 s. Changes nothing, except that it finishes an
-    /// interrupted recovery.
+    /// Reads the data directory and probes the other voters, for at most 2 s after their DNS lookups. Changes nothing,
+    /// except that it finishes an interrupted recovery.
     ///
     /// # Errors
     /// If there is nothing to recover from, or a process uses the data directory.

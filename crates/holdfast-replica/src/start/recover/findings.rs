@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{ClusterId, Fence, FencesUsedUp};
 
-use crate::network::{ProbeResult, SignOfLife};
+use crate::network::{ProbeResult, SignOfLife, UncheckedNode};
 use crate::runtime::env::NodeId;
 use crate::storage::disk::OpenFolderError;
 use crate::storage::node_store::HighWaterMarkError;
@@ -46,6 +46,8 @@ pub struct Findings {
     pub is_refused: bool,
     /// The other voters that may be alive.
     pub answering: Vec<ProbeResult>,
+    /// The other voters whose host names did not resolve. They do not prevent a recovery.
+    pub unchecked: Vec<UncheckedNode>,
 }
 
 impl Findings {

@@ -68,6 +68,7 @@ impl Survivor {
             loss: check_high_water_mark(&log, mark.as_ref()).err(),
             is_refused: refusal::load(&*disk).map_err(damaged)?.is_some(),
             answering: Vec::new(),
+            unchecked: Vec::new(),
         };
         let marked = mark.map(|mark| mark.point.index);
         Ok(Self { findings, folder: folder.to_owned(), state, ancestors, marked })
@@ -75,7 +76,7 @@ impl Survivor {
 
     /// Asks the other voters over TCP whether they are alive.
     pub(super) async fn probe(&mut self) {
-        self.findings.answering =
+        (self.findings.answering, self.findings.unchecked) =
             probe_all(self.findings.node_id, self.cluster(), &self.other_voters()).await;
     }
 

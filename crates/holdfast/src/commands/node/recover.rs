@@ -38,6 +38,7 @@ pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
     let failed = |error: holdfast_server::backup::RecoverError| Failure::other(error.to_string());
     let recovery = runtime.block_on(Recovery::look(&node.data_dir, node.id)).map_err(failed)?;
     let findings = recovery.findings().clone();
+    warn_of_unchecked_voters(&findings);
     let mut recovered = None;
     if args.yes && !findings.is_whole() {
         recovered = Some(runtime.block_on(recovery.carry_out()).map_err(failed)?);
@@ -57,6 +58,16 @@ pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
         return Ok(());
     }
     Err(Failure::new(USAGE, format!("nothing was changed. {}", next_step(&findings))))
+}
+
+fn warn_of_unchecked_voters(findings: &Findings) {
+    for unchecked in &findings.unchecked {
+        note(&format!(
+            "warning: node {} could not be checked, because {}. Make sure that it is stopped, or both clusters will \
+             grant the same locks",
+            unchecked.peer.node, unchecked.error
+        ));
+    }
 }
 
 /// The advice after a dry run.
@@ -100,6 +111,11 @@ fn findings_json(findings: &Findings, recovered: Option<&Recovered>) -> serde_js
                 SignOfLife::Silent => "silent",
             },
         })).collect::<Vec<_>>(),
+        "unchecked": findings.unchecked.iter().map(|unchecked| json!({
+            "node_id": unchecked.peer.node,
+            "peer_addr": unchecked.peer.addr,
+            "error": unchecked.error.to_string(),
+        })).collect::<Vec<_>>(),
         "cluster_id": recovered.map(|recovered| recovered.cluster.to_string()),
         "members": recovered.map(|recovered| members_json(&recovered.members)),
         "fences_above": recovered.map(|recovered| recovered.fences_above.0),
@@ -108,8 +124,13 @@ fn findings_json(findings: &Findings, recovered: Option<&Recovered>) -> serde_js
 
 fn findings_text(findings: &Findings, recovered: Option<&Recovered>) -> String {
     let Findings { node_id, last_index, committed_index, last_fence, .. } = findings;
-    let is_lost =
-        |id: &&u64| *id != node_id && findings.answering.iter().all(|signs| signs.peer.node != **id);
+    let is_lost = |id: &&u64| {
+        *id != node_id
+            && findings.answering.iter().all(|signs| signs.peer.node != **id)
+            && findings.unchecked.iter().all(|unchecked| unchecked.peer.node != **id)
+    };
+    let unchecked: Vec<_> =
+        findings.unchecked.iter().map(|node| format!("node {}", node.peer.node)).collect();
     let lost: Vec<_> = findings.voters.iter().filter(is_lost).map(|id| format!("node {id}")).collect();
     let answering: Vec<_> = findings.answering.iter().map(ToString::to_string).collect();
     let members = match recovered {
@@ -125,6 +146,7 @@ fn findings_text(findings: &Findings, recovered: Option<&Recovered>) -> String {
         ),
         ("lost", lost.join(", ")),
         ("not lost", answering.join("; ")),
+        ("not checked", unchecked.join(", ")),
         ("last entry", format!("{last_index}; known to be committed: {committed_index}")),
         ("as of", findings.as_of_unix_ms.map(ago).unwrap_or_default()),
         ("last fence", last_fence.to_string()),
