@@ -17,6 +17,8 @@ use crate::redis::upstream::server::{Fault, Identity, Patterns, RemoteKey, print
 /// The maximum number of concurrent lookups.
 pub(super) const LOOKUPS_MAX: usize = 8;
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// The part of [`TIMEOUT`] that a DNS lookup may use.
+const DNS_PATIENCE: Duration = Duration::from_millis(500);
 
 impl Upstream {
     /// From now on, the Redis port treats a key as absent only if the take-over covered it or it is also missing from
@@ -56,7 +58,10 @@ impl Upstream {
         let ask = async {
             let mut link = match self.take_idle_link() {
                 Some(link) => link,
-                None => self.open_link(config, Protocol::Resp2).await?,
+                None => {
+                    let master = self.master(config).await?;
+                    config.connect_with(&master.address, Protocol::Resp2, DNS_PATIENCE).await?
+                }
             };
             self.check_source(&link.identity)?;
             let answers = link.exist(keys).await?;

@@ -41,12 +41,16 @@ impl Upstream {
 
     /// Connects to the master that the last probe has found.
     pub(super) async fn open_link(&self, config: &UpstreamConfig, protocol: Protocol) -> Result<Link, Fault> {
+        config.connect(&self.master(config).await?.address, protocol).await
+    }
+
+    /// The master that the last probe has found.
+    pub(super) async fn master(&self, config: &UpstreamConfig) -> Result<Master, Fault> {
         let known = self.local().probed.master.clone();
-        let master = match known {
-            Some(master) => master,
-            None => config.find_master(None).await?,
-        };
-        config.connect(&master.address, protocol).await
+        match known {
+            Some(master) => Ok(master),
+            None => config.find_master(None).await,
+        }
     }
 
     /// Takes an open RESP2 link from the idle pool.

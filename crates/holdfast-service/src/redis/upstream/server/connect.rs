@@ -1,16 +1,18 @@
 //! Opens a link, and finds out which server it leads to.
 
-use std::io::ErrorKind::{ConnectionReset, UnexpectedEof};
+use std::io::ErrorKind::{ConnectionReset, TimedOut, UnexpectedEof};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_api::latest::BYTE_ORDER_MARK;
 use holdfast_redis::{Protocol, Reply};
+use holdfast_replica::network::{Resolver, connect_any};
 use holdfast_tls::rustls::ClientConfig;
 use holdfast_tls::rustls::pki_types::ServerName;
 use holdfast_tls::{ca_file_client_config, service_client_config};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
@@ -36,26 +38,39 @@ pub struct UpstreamConfig {
 impl UpstreamConfig {
     /// Connects to the master at this `HOST:PORT`.
     pub(crate) async fn connect(&self, address: &str, protocol: Protocol) -> Result<Link, Fault> {
-        let mut link = self.open(address, protocol).await?;
+        self.connect_with(address, protocol, TIMEOUT).await
+    }
+
+    /// Like [`Self::connect`], for a caller that cannot wait as long for DNS. See [`resolve`].
+    pub(crate) async fn connect_with(
+        &self,
+        address: &str,
+        protocol: Protocol,
+        dns_patience: Duration,
+    ) -> Result<Link, Fault> {
+        let mut link = self.open(&resolve(address, dns_patience).await?, protocol).await?;
         self.authenticate(&mut link).await?;
         link.greet().await?;
         link.identity = identify(&mut link).await?;
         Ok(link)
     }
 
-    pub(super) async fn open(&self, address: &str, protocol: Protocol) -> Result<Link, Fault> {
-        let stream = timeout(TIMEOUT, self.open_stream(address)).await.unwrap_or(Err(Fault::Timeout))?;
+    pub(super) async fn open(&self, endpoint: &Endpoint, protocol: Protocol) -> Result<Link, Fault> {
+        let stream = timeout(TIMEOUT, self.open_stream(endpoint)).await.unwrap_or(Err(Fault::Timeout))?;
         Ok(Link::new(stream, protocol))
     }
 
-    async fn open_stream(&self, address: &str) -> Result<Box<dyn Stream>, Fault> {
-        let stream = TcpStream::connect(address).await?;
+    async fn open_stream(&self, endpoint: &Endpoint) -> Result<Box<dyn Stream>, Fault> {
+        let stream = connect_any(&endpoint.addresses, TIMEOUT).await.map_err(|error| match error.kind() {
+            TimedOut => Fault::Timeout,
+            _ => error.into(),
+        })?;
         stream.set_nodelay(true)?;
         if !self.is_tls {
             return Ok(Box::new(stream));
         }
-        let host = host_and_port(address).0.to_owned();
-        let name = ServerName::try_from(host).map_err(|error| Fault::Unusable(error.to_string()))?;
+        let name = ServerName::try_from(endpoint.host.clone())
+            .map_err(|error| Fault::Unusable(error.to_string()))?;
         match TlsConnector::from(self.tls_config().await?).connect(name, stream).await {
             Ok(stream) => Ok(Box::new(stream)),
             Err(error) if matches!(error.kind(), ConnectionReset | UnexpectedEof) => Err(Fault::Closed),
@@ -86,6 +101,21 @@ impl UpstreamConfig {
             || Fault::Unusable(format!("it rejected the user or the password in {}", path.display()));
         link.try_call(auth).await?.map(drop).ok_or_else(refused)
     }
+}
+
+/// A server whose host name has been resolved.
+pub(super) struct Endpoint {
+    /// The name that its certificate must have.
+    host: String,
+    addresses: Vec<SocketAddr>,
+}
+
+/// Looks up `HOST:PORT`, and waits up to `patience`. If lookups take longer, this returns the result of the previous
+/// one, which the probes keep current. It never falls back to an older address, which could be that of a former master.
+pub(super) async fn resolve(address: &str, patience: Duration) -> Result<Endpoint, Fault> {
+    static RESOLVER: LazyLock<Resolver> = LazyLock::new(Resolver::default);
+    let addresses = RESOLVER.resolve_monitored(address, patience).await?;
+    Ok(Endpoint { host: host_and_port(address).0.to_owned(), addresses })
 }
 
 async fn read(path: &Path) -> Result<Vec<u8>, Fault> {

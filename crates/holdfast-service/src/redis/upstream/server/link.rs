@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use holdfast_redis::{Protocol, Reply, ReplyError, ReplyParser};
+use holdfast_replica::network::LookupError;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
@@ -28,6 +29,8 @@ pub(crate) fn command(words: &[&str]) -> Command {
 pub(crate) enum Fault {
     #[error("{0}")]
     Io(#[from] io::Error),
+    #[error(transparent)]
+    Lookup(#[from] LookupError),
     #[error("it has closed the connection")]
     Closed,
     #[error("it did not respond in time")]

@@ -7,9 +7,10 @@ use futures_util::stream::FuturesUnordered;
 use holdfast_redis::{Protocol, Reply, ReplyError};
 use tokio::time::timeout;
 
-use super::connect::{UpstreamConfig, text_of};
+use super::connect::{Endpoint, UpstreamConfig, resolve, text_of};
 use super::link::{Fault, Link, command};
 
+/// The time limit for a Sentinel's DNS lookup, and again for its reply.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A master as reported by a Sentinel. Newer reports compare greater.
@@ -41,8 +42,7 @@ impl UpstreamConfig {
         };
         let mut answers = FuturesUnordered::new();
         for sentinel in sentinels.split(',') {
-            answers
-                .push(async move { (sentinel, timeout(TIMEOUT, self.ask_sentinel(sentinel, name)).await) });
+            answers.push(async move { (sentinel, self.ask_sentinel(sentinel, name).await) });
         }
         let majority = answers.len() / 2 + 1;
         let mut masters = Vec::new();
@@ -50,7 +50,7 @@ impl UpstreamConfig {
         while masters.len() < majority
             && let Some((sentinel, answer)) = answers.next().await
         {
-            match answer.unwrap_or(Err(Fault::Timeout)) {
+            match answer {
                 Ok(master) => masters.push(master),
                 Err(fault) => faults.push(format!("{sentinel}: {fault}")),
             }
@@ -65,6 +65,11 @@ impl UpstreamConfig {
     }
 
     async fn ask_sentinel(&self, sentinel: &str, name: &str) -> Result<Master, Fault> {
+        let endpoint = resolve(sentinel, TIMEOUT).await?;
+        timeout(TIMEOUT, self.query_master(&endpoint, name)).await.unwrap_or(Err(Fault::Timeout))
+    }
+
+    async fn query_master(&self, sentinel: &Endpoint, name: &str) -> Result<Master, Fault> {
         let mut link = self.open(sentinel, Protocol::Resp2).await?;
         // Sentinels often have no password although their master has one.
         if link.try_call(command(&["PING"])).await?.is_none() {
