@@ -2,6 +2,7 @@
 
 mod failover;
 mod host_environment;
+mod host_names;
 mod leader_change;
 mod members;
 mod operator_mistakes;

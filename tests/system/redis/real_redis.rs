@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use holdfast_tests::{LoopbackHost, Setup};
 use test_support::{PATIENCE, eventually, require};
 
-const PROGRAM: &str = "/opt/holdfast-redis/bin/redis-server";
+pub(crate) const PROGRAM: &str = "/opt/holdfast-redis/bin/redis-server";
 
 pub(crate) struct RealRedis {
     pub(crate) address: SocketAddr,
