@@ -15,6 +15,8 @@ mod linux;
 #[cfg(all(unix, any(test, not(target_os = "linux"))))]
 #[cfg_attr(target_os = "linux", allow(dead_code, unreachable_pub))]
 mod portable;
+#[cfg(unix)]
+mod process;
 mod resolver;
 #[cfg(unix)]
 mod stat;
@@ -35,12 +37,14 @@ pub use crate::{
     clock::since_boot,
     descriptors::{descriptors_max, raise_descriptor_limit},
     host::host_name,
+    process::Process,
     stat::{FileId, ProcessStat, file_id},
     thread_time::thread_time,
 };
 #[cfg(unix)]
 pub use system::{
-    abstract_socket_address, adopt_orphans, die_with_parent, disable_huge_pages, extra_fatal_signals,
-    file_id_at, memory_max, memory_needed, open_descriptors, process_stat, restore_huge_pages,
-    set_unacknowledged_timeout,
+    abstract_socket_address, adopt_orphans, die_with_parent, disable_huge_pages, environment_contains,
+    extra_fatal_signals, file_id_at, find_process, for_each_process, is_from_terminal, memory_max,
+    memory_needed, open_descriptors, own_process, process_stat, restore_huge_pages,
+    set_unacknowledged_timeout, signal_process,
 };

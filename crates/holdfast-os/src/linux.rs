@@ -1,6 +1,7 @@
 //! Linux implementations.
 
 mod huge_pages;
+mod processes;
 mod usage;
 
 use std::ffi::c_int;
@@ -16,6 +17,9 @@ use rustix::process::{Pid, Signal, getpid, getppid, set_child_subreaper, set_par
 use socket2::Socket;
 
 pub use self::huge_pages::{disable_huge_pages, restore_huge_pages};
+pub use self::processes::{
+    environment_contains, find_process, for_each_process, own_process, signal_process,
+};
 pub use self::usage::{memory_max, memory_needed, open_descriptors, process_stat};
 use crate::stat::{FileId, file_id};
 
@@ -39,6 +43,12 @@ pub fn adopt_orphans() -> io::Result<()> {
 /// The signals that end a process, beyond those that every Unix has.
 pub fn extra_fatal_signals() -> impl Iterator<Item = c_int> {
     [libc::SIGPWR, libc::SIGSTKFLT].into_iter().chain(libc::SIGRTMIN()..=libc::SIGRTMAX())
+}
+
+/// Whether a SIGINT came from the terminal, rather than from another process's `kill`. It is async-signal-safe.
+pub fn is_from_terminal(signal: &libc::siginfo_t) -> bool {
+    // The sender's process id is no evidence: it is also 0 for a sender outside of this PID namespace.
+    signal.si_code == libc::SI_KERNEL
 }
 
 /// Closes a TCP connection whose peer has neither acknowledged nor read sent data for this long.

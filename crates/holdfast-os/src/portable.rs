@@ -10,6 +10,7 @@ use rustix::io::Errno;
 use socket2::Socket;
 
 use crate::descriptors;
+use crate::process::Process;
 use crate::stat::{FileId, ProcessStat, file_id};
 
 /// Does nothing. The watchdog process of `holdfast lock` kills the command when its parent is gone.
@@ -25,6 +26,37 @@ pub fn adopt_orphans() -> io::Result<()> {
 /// None is forwarded beyond those that every Unix has.
 pub fn extra_fatal_signals() -> impl Iterator<Item = c_int> {
     std::iter::empty()
+}
+
+/// Whether a SIGINT came from the terminal, rather than from another process's `kill`. It is async-signal-safe.
+pub fn is_from_terminal(signal: &libc::siginfo_t) -> bool {
+    // SAFETY: the system sets the sender of every SIGINT.
+    unsafe { signal.si_pid() == 0 }
+}
+
+/// Unknown, because there is no `/proc`. `holdfast lock` then supervises only the command's process group.
+pub fn own_process() -> Option<Process> {
+    None
+}
+
+/// Unknown, because there is no `/proc`.
+pub fn find_process(_pid: libc::pid_t) -> Option<Process> {
+    None
+}
+
+/// Fails, because there is no `/proc`.
+pub fn for_each_process(_visit: impl FnMut(Process)) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Fails, because a reused process id could not be detected.
+pub fn signal_process(_process: &Process, _signal: c_int) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Returns false, because there is no `/proc`.
+pub fn environment_contains(_pid: libc::pid_t, _text: &[u8]) -> bool {
+    false
 }
 
 /// Does nothing on this platform. A dead peer is still detected: by TCP keepalive on an idle connection, and by the

@@ -1,0 +1,44 @@
+//! What the operating system reports about any process.
+
+use std::ffi::c_int;
+use std::fmt;
+
+use libc::pid_t;
+
+/// The kernel truncates a program's name to this many bytes.
+pub(crate) const NAME_LEN_MAX: usize = 15;
+
+/// A process at the moment when it was read. It is displayed as `"gzip" (pid 42)`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Process {
+    /// The process id, which the system reuses after the process has been reaped.
+    pub pid: pid_t,
+    /// The start time in clock ticks since boot. Together with `pid`, it identifies the process.
+    pub started: u64,
+    /// The current parent, or 0 if the parent is outside of this PID namespace.
+    pub parent: pid_t,
+    /// The process group, or 0 if it was created outside of this PID namespace.
+    pub group: pid_t,
+    /// The session, or 0 if it was created outside of this PID namespace.
+    pub session: pid_t,
+    /// Whether all its threads have exited.
+    pub is_zombie: bool,
+    /// The program's name, padded with zeros.
+    pub name: [u8; NAME_LEN_MAX],
+    /// Bit `n - 1` is set if the process has a handler for signal `n`.
+    pub(crate) handled_signals: u64,
+}
+
+impl Process {
+    /// Whether the process has a handler for a signal from 1 to 31.
+    pub fn handles(&self, signal: c_int) -> bool {
+        (1..32).contains(&signal) && self.handled_signals & (1 << (signal - 1)) != 0
+    }
+}
+
+impl fmt::Display for Process {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = String::from_utf8_lossy(&self.name);
+        write!(formatter, "{:?} (pid {})", name.trim_end_matches('\0'), self.pid)
+    }
+}
