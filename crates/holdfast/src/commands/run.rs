@@ -4,15 +4,21 @@
 //! ahead of the local deadline if renewals fail. A watchdog process enforces the same deadline in case this process is
 //! killed or suspended.
 //!
-//! The lock is only released once the whole group has exited, so background children are protected too.
+//! The lock is only released once the whole *job* has exited. That is the command's group and, when the command is
+//! stopped or fails on Linux, all its other descendants except daemons. docs/design/supervision.md has the reasons.
 
 mod args;
 mod command;
+mod ctrl_c;
+mod descendants;
+mod job;
+mod job_control;
 mod lease;
 mod no_leader;
 mod owner;
 mod signals;
 mod supervision;
+mod survivors;
 mod system;
 mod terminal;
 mod watchdog;
@@ -25,13 +31,16 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use holdfast_client::{
-    AcquireError, AlreadyDone, Client, Guard, Leadership, LossReason, Refusal, ReleaseError, Wait, WaitNotice,
+    AcquireError, AlreadyDone, Client, Guard, Leadership, LossReason, Refusal, ReleaseError, Wait,
+    WaitNotice, holds_text,
 };
 use serde_json::Value;
 
 use self::args::RunArgs;
 pub(crate) use self::args::{ElectArgs, LockArgs, name_is_missing};
 use self::command::NotStarted;
+use self::descendants::Descendants;
+use self::job::JobState;
 use self::lease::StopTimes;
 use self::signals::Signals;
 use self::supervision::{Ended, Supervision};
@@ -107,10 +116,12 @@ fn already_done(name: &str, done: &AlreadyDone) -> String {
 
 /// Runs the command and returns its exit status, or one of our own: never 1, which would look like the command's.
 fn run_under(target: &Target, args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Outcome, Failure> {
-    run_on_this_thread(target, args, matches).map_err(|failure| match failure.status {
-        OTHER => Failure { status: SYSTEM, ..failure },
-        _ => failure,
-    })
+    let outcome = run_on_this_thread(target, args, matches).map_err(|failure| {
+        failure.print();
+        Failure::already_written(if failure.status == OTHER { SYSTEM } else { failure.status })
+    });
+    ctrl_c::die_if_pressed();
+    outcome
 }
 
 /// Everything happens on this thread: the kernel kills the command when the thread that started it is gone.
@@ -285,7 +296,7 @@ fn lost_before_start(name: &str, reason: LossReason) -> String {
     )
 }
 
-/// Runs the command, and releases the lock when its process group is empty.
+/// Runs the command, and releases the lock when nothing is left of its job.
 async fn under_lock(
     args: &RunArgs,
     client: &Client,
@@ -294,37 +305,7 @@ async fn under_lock(
     mask: SignalMask,
     is_once: bool,
 ) -> Result<ExitCode, Failure> {
-    let clock = client.clock();
-    match holdfast_os::adopt_orphans() {
-        // qemu does not emulate the call. Orphans then go to init, as on macOS.
-        Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => {}
-        result => result.map_err(|error| Failure::other(format!("cannot adopt orphans: {error}")))?,
-    }
-    let terminal = Terminal::open();
-    let deadline = guard.deadline().unwrap_or_else(|| clock.now());
-    let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);
-    // The watchdog starts first, so that it inherits no files opened for the command.
-    let watchdog = Watchdog::start(clock)
-        .inspect_err(|error| note(&format!("the command will keep running if holdfast is killed: {error}")))
-        .ok();
-    let registration = watchdog.as_ref().map(|watchdog| watchdog.registration(times));
-    let register = move || registration.iter().for_each(|registration| registration());
-    let (start_by, terminal_of) = (times.terminate_at, terminal.as_ref());
-    let ended = match command::start(&args.command, &guard, start_by, register, client, terminal_of, mask) {
-        Ok(group) => {
-            let supervision =
-                Supervision::new(group, &guard, clock, terminal.as_ref(), args.kill_after, watchdog);
-            let ended = supervision.run(signals).await;
-            if let Some(terminal) = &terminal {
-                terminal.take_from(group);
-            }
-            Ok(ended)
-        }
-        Err(NotStarted::TooLate) => {
-            Err(Failure::new(LOST, lost_before_start(&args.name, LossReason::Deadline)))
-        }
-        Err(NotStarted::Failed(failure)) => Err(failure),
-    };
+    let ended = supervise(args, client, &guard, signals, mask).await;
     let is_late = ended.as_ref().is_ok_and(|ended| ended.lost);
     // A failed run does not count, so another machine may retry it.
     let is_done = is_once && ended.as_ref().is_ok_and(|ended| !ended.lost && ended.status.success());
@@ -334,6 +315,45 @@ async fn under_lock(
         return Ok(ExitCode::from(LOST));
     }
     Ok(ExitCode::from(shell_status(status)))
+}
+
+/// Starts the command and its watchdog, and waits until nothing is left of the job.
+async fn supervise(
+    args: &RunArgs,
+    client: &Client,
+    guard: &Guard,
+    signals: &mut Signals,
+    mask: SignalMask,
+) -> Result<Ended, Failure> {
+    let clock = client.clock();
+    let descendants = match holdfast_os::adopt_orphans() {
+        // The line of this hold in HOLDFAST_HOLDS is inherited even through a nested `holdfast lock`.
+        Ok(()) => Descendants::new(holds_text(&guard.grants()[..1], &[])),
+        // qemu does not emulate the call. Orphans then go to init, as on macOS.
+        Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => None,
+        Err(error) => return Err(Failure::other(format!("cannot adopt orphans: {error}"))),
+    };
+    let state = JobState::new(descendants)
+        .map_err(|error| Failure::other(format!("cannot allocate shared memory: {error}")))?;
+    let terminal = Terminal::open();
+    let deadline = guard.deadline().unwrap_or_else(|| clock.now());
+    let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);
+    // The watchdog starts first, so that it inherits no files opened for the command.
+    let watchdog = Watchdog::start(clock, &state)
+        .inspect_err(|error| note(&format!("the command will keep running if holdfast is killed: {error}")))
+        .ok();
+    let registration = watchdog.as_ref().map(|watchdog| watchdog.registration(times));
+    let register = move || registration.iter().for_each(|registration| registration());
+    let terminal = terminal.as_ref();
+    match command::start(&args.command, guard, times.terminate_at, register, client, terminal, mask) {
+        Ok(main) => {
+            Ok(Supervision::new(state.job(main), guard, clock, terminal, args, watchdog).run(signals).await)
+        }
+        Err(NotStarted::TooLate) => {
+            Err(Failure::new(LOST, lost_before_start(&args.name, LossReason::Deadline)))
+        }
+        Err(NotStarted::Failed(failure)) => Err(failure),
+    }
 }
 
 /// Releases the lock. Returns the reason if it turns out to be lost.

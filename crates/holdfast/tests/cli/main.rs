@@ -8,6 +8,8 @@ mod check;
 mod commands;
 mod connections;
 mod credentials;
+mod ctrl_c;
+mod descendants;
 mod dev;
 #[path = "../../../holdfast-client/tests/client/dns.rs"]
 #[allow(dead_code, reason = "the library's tests use the rest")]
@@ -22,10 +24,13 @@ mod hold_options;
 mod host_names;
 mod huge_pages;
 mod job_control;
+mod jobs;
+mod leftovers;
 mod losses;
 mod missing_name;
 mod nested;
 mod otel;
+mod other_processes;
 mod outcomes;
 mod privileges;
 mod processes;
@@ -33,6 +38,7 @@ mod pty;
 mod released;
 #[path = "../../../holdfast-client/tests/client/rerun.rs"]
 mod rerun;
+mod services;
 mod sessions;
 mod shorthands;
 mod signals;

@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
 use crate::fake::{Fake, agree, problem};
+use crate::jobs::require_root;
 use crate::processes::{Notes, agreeing, lives, signal, until};
 
 const NOBODY: u32 = 65_534;
@@ -12,9 +13,7 @@ const NOBODY: u32 = 65_534;
 ///
 /// Returns `None` unless the test runs as root, which the setup requires.
 fn lock_with_sudo(fake: &Fake, notes: &Notes, ttl: &str, script: &str) -> Option<tokio::process::Child> {
-    // SAFETY: it has no preconditions.
-    let is_root = unsafe { libc::geteuid() } == 0;
-    if !test_support::require(is_root, "root") {
+    if !require_root() {
         return None;
     }
     let sudo = notes.path("sudo");
@@ -71,4 +70,23 @@ async fn a_lost_lock_under_a_command_that_cannot_be_stopped_is_no_stopped_comman
     assert!(lives(command));
     std::fs::write(notes.path("end"), "").unwrap();
     assert_eq!(crate::processes::status(child).await, 76);
+}
+
+/// The command drops its privileges again, and leaves a root process in another session.
+#[tokio::test]
+async fn a_process_of_another_user_outside_the_group_is_named_once_and_awaited() {
+    let (fake, notes) = (agreeing(1_500).await, Notes::new());
+    let script = "setsid sh -c 'echo $$ > @pid; while [ -e @sudo ]; do sleep 0.02; done' &
+        exec setpriv --reuid 65534 sh -c 'echo > @dropped; exec sleep 300'";
+    let Some(child) = lock_with_sudo(&fake, &notes, "1500ms", script) else { return };
+    let name = format!("\"sh\" (pid {}) belongs to another user", notes.pid("pid").await);
+    until("the command", || notes.read("dropped")).await;
+    signal(child.id().unwrap(), libc::SIGTERM);
+    until("the message", || notes.read("told").filter(|told| told.contains(&name))).await;
+    fake.until_seen("renew", fake.seen("renew").len() + 3).await;
+    assert!(fake.seen("release").is_empty());
+    std::fs::remove_file(notes.path("sudo")).unwrap();
+    assert_eq!(crate::processes::status(child).await, 143);
+    let told = notes.read("told").unwrap();
+    assert!(told.matches(&name).count() == 1 && told.lines().count() <= 2, "{told}");
 }

@@ -1,7 +1,7 @@
 //! Processes under test: the program, and what it runs.
 
 use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
+use std::process::{ExitStatus, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use tokio::process::{Child, Command};
@@ -32,9 +32,12 @@ pub(crate) async fn run(mut command: Command) -> Output {
     output.expect("the program ends in time").unwrap()
 }
 
-pub(crate) async fn status(mut child: Child) -> i32 {
-    let status = tokio::time::timeout(PATIENCE, child.wait()).await;
-    status.expect("the program ends in time").unwrap().code().expect("the program is not ended by a signal")
+pub(crate) async fn status(child: Child) -> i32 {
+    exit_status(child).await.code().expect("the program is not ended by a signal")
+}
+
+pub(crate) async fn exit_status(mut child: Child) -> ExitStatus {
+    tokio::time::timeout(PATIENCE, child.wait()).await.expect("the program ends in time").unwrap()
 }
 
 pub(crate) fn stderr(output: &Output) -> String {

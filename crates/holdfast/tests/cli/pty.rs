@@ -6,6 +6,8 @@ use std::os::fd::{AsRawFd, FromRawFd};
 
 use tokio::process::{Child, Command};
 
+use crate::processes::until;
+
 pub(crate) struct Pty {
     outside: File,
     inside: File,
@@ -42,6 +44,13 @@ impl Pty {
         // SAFETY: the steps are system calls only.
         unsafe { command.pre_exec(steps) };
         command.spawn().unwrap()
+    }
+
+    /// Waits until a process group is in the foreground.
+    pub(crate) async fn until_foreground(&self, group: u32) {
+        // SAFETY: the descriptor is open.
+        let foreground = || unsafe { libc::tcgetpgrp(self.outside.as_raw_fd()) };
+        until("the foreground group", || (u32::try_from(foreground()) == Ok(group)).then_some(())).await;
     }
 
     /// Sends keyboard input to the terminal.

@@ -16,7 +16,8 @@ CMD gets HOLDFAST_LOCK, HOLDFAST_FENCE, HOLDFAST_TOKEN and HOLDFAST_OWNER in its
 HOLDFAST_FENCE_2 and so on for the locks that --also adds. With --limit, HOLDFAST_SLOT is the number of its permit,
 starting at 0, or a list such as 0,2. A nested wait for the same lock fails immediately. CMD runs directly,
 without a shell, in its own process group. If the lease cannot be renewed, the group gets SIGTERM and then SIGKILL
-before the lease expires. If the lock is revoked, the group is killed as soon as a renewal detects that.
+before the lease expires. If the lock is revoked, the group is killed as soon as a renewal detects that. On Linux,
+processes that have left the group are stopped too, except for daemons.
 
 Exit status: CMD's own (128+n if signal n ended it, 126 if it cannot be run, 127 if there is no such command), or
   64  the command line or the request is not valid
@@ -87,9 +88,12 @@ pub(crate) struct RunArgs {
     /// A public label, shown in listings [default: HOST:PID]
     #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
     pub(crate) owner: Option<String>,
-    /// The grace period before CMD's process group is killed, after a termination signal or after CMD exits
+    /// The grace period between a termination signal and SIGKILL. If CMD succeeds, its background processes first get this long to finish
     #[arg(long, env = "HOLDFAST_KILL_AFTER", value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
     pub(crate) kill_after: Duration,
+    /// For a service that manages its own children: forward signals only to CMD's main process, and do not kill it after SIGHUP
+    #[arg(long, env = "HOLDFAST_SIGNAL_MAIN_ONLY", value_parser = FalseyValueParser::new())]
+    pub(crate) signal_main_only: bool,
     #[command(flatten)]
     pub(crate) client: ClientArgs,
     /// The command and its arguments

@@ -6,7 +6,8 @@ use std::task::Poll;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::system::{self, Stopping, is_ignored};
+use super::ctrl_c;
+use super::system::{self, SignalMask, Stopping, is_ignored};
 use crate::output::exit::Failure;
 
 /// Forwarded signals whose default action ends a process. Faults such as SIGSEGV are not forwarded, and SIGPIPE is
@@ -47,8 +48,12 @@ impl Signals {
     pub(crate) fn new() -> Result<Self, Failure> {
         let wanted = FATAL.into_iter().chain(holdfast_os::extra_fatal_signals()).chain(HARMLESS);
         let wanted = wanted.filter(|number| *number != libc::SIGHUP || !is_ignored(libc::SIGHUP));
-        let streams = wanted.map(|number| Ok((number, take(number)?))).collect::<Result<_, Failure>>()?;
-        Ok(Self { streams, children: take(libc::SIGCHLD)? })
+        // A SIGINT between the two handlers would be recorded, but never acted on.
+        let mask = SignalMask::block(libc::SIGINT);
+        ctrl_c::record_senders();
+        let streams = wanted.map(|number| Ok((number, take(number)?))).collect::<Result<_, Failure>>();
+        mask.restore();
+        Ok(Self { streams: streams?, children: take(libc::SIGCHLD)? })
     }
 
     /// The next signal that is passed on.

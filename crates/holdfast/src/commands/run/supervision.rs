@@ -1,280 +1,434 @@
-//! Supervises a running command: its exit, its lease and its signals.
+//! Supervises a running command: decides when its job is signalled, from its exit, its lease and our signals.
+//!
+//! A job only moves forward through the [phases](Phase), and may skip some. The supervision ends in any phase as soon as
+//! the command has exited and nothing is left of the job.
+//!
+//! ```text
+//!              exit 0            --kill-after, signal, deadline             kill time
+//! Running ───────────▶ Draining ───────────────────────────────▶ Stopping ───────────▶ Killing
+//!    └──────────────── failure, signal, deadline ───────────────────▲
+//! ```
 
 use std::ffi::c_int;
+use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use holdfast_client::{Clock, Guard, LeaseState, Moment};
+use holdfast_client::{Clock, Guard, LeaseState, LossReason, Moment};
 
+use super::args::RunArgs;
+use super::ctrl_c;
+use super::job::{Job, Recipients};
+use super::job_control::{JobControl, OnSigcont};
 use super::lease::StopTimes;
 use super::signals::{Signals, is_termination};
-use super::system::{self, Change, Delivery, Pid, Stopping};
+use super::survivors::{OF_ANOTHER_USER, Survivors};
+use super::system::{self, Change, Delivery};
 use super::terminal::Terminal;
 use super::watchdog::Watchdog;
 use crate::output::exit::note;
 
-/// The polling interval for the end of the group. Only our own children cause a SIGCHLD.
+/// The shortest interval between two scans of the processes. Only the exits of our own children cause a SIGCHLD.
 const POLL_EVERY: Duration = Duration::from_millis(50);
+/// On a machine with many processes, the interval grows to this multiple of the time that the scans take.
+const POLL_PAUSE_FACTOR: u32 = 10;
+const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// macOS returns EPERM both for a group of zombies and for another user's processes. Zombies are reaped quickly, so the
 /// error only counts after this many retries.
 const REFUSAL_RETRIES: u32 = if cfg!(target_os = "linux") { 0 } else { 10 };
 const REFUSAL_PAUSE: Duration = Duration::from_millis(5);
 
-/// The message for a command that cannot be signalled.
-const OF_ANOTHER_USER: &str = "belongs to another user (sudo?) and cannot be stopped";
+/// The maximum number of leftover processes that a message lists.
+const LISTED_MAX: usize = 10;
 
-/// How a command and its group have ended.
+/// How a job has ended.
 pub(crate) struct Ended {
     pub(crate) status: ExitStatus,
-    /// The group was stopped because the lock was about to be lost, or was.
+    /// The job was stopped because the lock was about to be lost, or was.
     pub(crate) lost: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The command runs, and no stop has begun.
+    Running,
+    /// The command has exited with 0, and the rest of its group may finish undisturbed.
+    Draining { until: Moment },
+    /// The job has had its graceful signal. Processes outside the group get theirs when they are adopted.
+    Stopping { cause: Cause, kill_at: Moment },
+    /// Everything that remains gets SIGKILL, until nothing is left.
+    Killing { cause: Cause },
+}
+
+/// Why a job is being stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cause {
+    /// The command has succeeded, but its group did not finish in time.
+    Leftovers,
+    /// The command has failed, or a termination signal was forwarded.
+    Aborted,
+    /// The lock is lost, or about to be. Only this cause replaces the command's exit status.
+    Lease,
+}
+
+impl Phase {
+    fn cause(self) -> Option<Cause> {
+        match self {
+            Self::Running | Self::Draining { .. } => None,
+            Self::Stopping { cause, .. } | Self::Killing { cause } => Some(cause),
+        }
+    }
+
+    fn has_succeeded(self) -> bool {
+        matches!(self, Self::Draining { .. }) || self.cause() == Some(Cause::Leftovers)
+    }
+
+    /// The phase after one more reason to stop. The kill time never moves later, and only a loss replaces a cause.
+    fn stopping(self, cause: Cause, kill_at: Moment) -> Self {
+        let cause = self.cause().filter(|_| cause != Cause::Lease).unwrap_or(cause);
+        match self {
+            Self::Running | Self::Draining { .. } => Self::Stopping { cause, kill_at },
+            Self::Stopping { kill_at: before, .. } => Self::Stopping { cause, kill_at: kill_at.min(before) },
+            Self::Killing { .. } => Self::Killing { cause },
+        }
+    }
 }
 
 /// A command that runs under a lock, as the leader of its group.
 pub(crate) struct Supervision<'a> {
-    pub(crate) group: Pid,
-    pub(crate) guard: &'a Guard,
-    pub(crate) clock: &'a Clock,
-    pub(crate) terminal: Option<&'a Terminal>,
-    /// How long the group may take to end after it was told to.
-    pub(crate) kill_after: Duration,
+    job: Job<'a>,
+    guard: &'a Guard,
+    clock: &'a Clock,
+    /// How long the job may take to end after it was told to.
+    kill_after: Duration,
+    /// Which processes get the signals that this process receives.
+    recipients: Recipients,
     /// `None` if the watchdog could not be started.
     watchdog: Option<Watchdog>,
-    progress: Progress,
-}
-
-#[derive(Default)]
-struct Progress {
-    /// The command's exit status. Other processes of its group may still run.
+    job_control: JobControl<'a>,
+    survivors: Survivors,
+    phase: Phase,
+    /// The command's exit status. Other processes of the job may still run.
     status: Option<ExitStatus>,
-    lost: bool,
-    told_to_stop: bool,
-    kill_at: Option<Moment>,
-    killed: bool,
     /// The deadline before which the command should have been stopped, and could not be.
     unstoppable: Option<Moment>,
-    /// The command is stopped until SIGCONT comes, from a shell or from whoever has stopped it.
-    is_suspended: bool,
-    /// The command was resumed with this program, whose own SIGCONT is still pending.
-    is_resumed: bool,
 }
 
 impl<'a> Supervision<'a> {
     pub(crate) fn new(
-        group: Pid,
+        job: Job<'a>,
         guard: &'a Guard,
         clock: &'a Clock,
         terminal: Option<&'a Terminal>,
-        kill_after: Duration,
+        args: &RunArgs,
         watchdog: Option<Watchdog>,
     ) -> Self {
-        Self { group, guard, clock, terminal, kill_after, watchdog, progress: Progress::default() }
+        Self {
+            job,
+            guard,
+            clock,
+            kill_after: args.kill_after,
+            recipients: if args.signal_main_only { Recipients::MainProcess } else { Recipients::Group },
+            watchdog,
+            job_control: JobControl::new(job.main, terminal),
+            survivors: Survivors::default(),
+            phase: Phase::Running,
+            status: None,
+            unstoppable: None,
+        }
     }
 
-    /// Returns when no process of the group is left.
+    /// Returns when no process of the job is left.
     pub(crate) async fn run(mut self, signals: &mut Signals) -> Ended {
         let mut lease_state = self.guard.watch();
         loop {
             self.reap_children();
-            if let (Some(status), true) = (self.progress.status, system::is_group_gone(self.group)) {
-                if let Some(watchdog) = self.watchdog.take() {
-                    watchdog.dismiss();
-                }
-                return Ended { status, lost: self.progress.lost || self.is_late() };
+            let now = self.clock.now();
+            self.check_watchdog(now);
+            self.drain_after_success(now);
+            // A child that exits during the scan may have left a new process that the scan has missed.
+            if let Some(status) = self.status
+                && self.job.is_gone()
+                && !self.reap_children()
+            {
+                return self.finish(status);
             }
-            self.stop_orphans();
-            self.check_lease();
-            self.kill_if_due();
-            let wake_at = self.wake_at();
+            self.stop_after_failure(now);
+            self.check_lease(now);
+            self.act(now);
+            let wake_at = self.wake_at(now);
             tokio::select! {
                 signal = signals.next_or_child() => {
                     if let Some(number) = signal {
-                        self.forward(number);
+                        self.handle_signal(number);
                     }
                 }
                 Ok(()) = lease_state.changed() => {}
-                () = self.clock.sleep_until(wake_at.unwrap_or_else(|| self.clock.now())), if wake_at.is_some() => {}
-                () = tokio::time::sleep(POLL_EVERY), if self.progress.status.is_some() => {}
+                () = self.clock.sleep_until(wake_at.unwrap_or(now)), if wake_at.is_some() => {}
             }
+            // The renewals run on this thread, and must continue while children exit in quick succession.
+            tokio::task::yield_now().await;
         }
     }
 
-    /// Handles the exits and stops of the command and of adopted orphans.
-    fn reap_children(&mut self) {
+    fn finish(self, status: ExitStatus) -> Ended {
+        let lost = self.phase.cause() == Some(Cause::Lease) || self.is_late();
+        if self.is_killed_by_ctrl_c(status) {
+            ctrl_c::record_killed_command();
+        }
+        self.job_control.take_terminal();
+        if let Some(watchdog) = self.watchdog {
+            watchdog.dismiss();
+        }
+        Ended { status, lost }
+    }
+
+    /// Handles the exits and stops of the command and of adopted orphans. Returns whether a child has exited.
+    fn reap_children(&mut self) -> bool {
+        let mut has_reaped = false;
         while let Some((pid, change)) = system::next_change() {
+            has_reaped |= matches!(change, Change::Ended(_));
+            // After the command's exit, an orphan may have its id.
+            if pid != self.job.main || self.status.is_some() {
+                continue;
+            }
             match change {
-                Change::Ended(status) if pid == self.group => self.progress.status = Some(status),
-                Change::Stopped(signal) if pid == self.group => self.handle_stop(signal),
-                Change::Ended(_) | Change::Stopped(_) => {}
+                Change::Ended(status) => {
+                    self.job.mark_main_reaped();
+                    self.status = Some(status);
+                }
+                Change::Stopped(signal) => {
+                    if self.job_control.handle_stop(signal) {
+                        self.resume();
+                    }
+                }
             }
+        }
+        has_reaped
+    }
+
+    /// Continues a stop that the watchdog began while this process was suspended.
+    fn check_watchdog(&mut self, now: Moment) {
+        let is_news = !self.phase.has_succeeded() && self.phase.cause() != Some(Cause::Lease);
+        if let (true, Some(deadline)) = (is_news && self.job.is_stopped_by_watchdog(), self.guard.deadline())
+        {
+            note(&format!("{}: stopping the command", self.why_lease_ends(deadline)));
+            let kill_at = self.stop_times(deadline).kill_at.min(now.after(self.kill_after));
+            self.phase = self.phase.stopping(Cause::Lease, kill_at);
         }
     }
 
-    /// Once the command is over, the rest of its group has to end too. The lock is held until then.
-    fn stop_orphans(&mut self) {
-        if self.progress.status.is_some() && !self.progress.told_to_stop {
-            let kill_at = self.clock.now().after(self.kill_after);
-            if self.terminate(libc::SIGTERM, kill_at) == Delivery::Forbidden {
-                note(&format!(
-                    "a process started by the command {OF_ANOTHER_USER}: the lock is held until it ends"
-                ));
-            }
+    fn drain_after_success(&mut self, now: Moment) {
+        if self.phase == Phase::Running && self.status.is_some_and(|status| status.success()) {
+            self.job.mark_succeeded();
+            // A shell's background processes ignore SIGINT, so Ctrl-C has to reach this process to end the wait.
+            self.job_control.take_terminal();
+            self.phase = Phase::Draining { until: now.after(self.kill_after) };
         }
     }
 
-    /// Stops the group in time if the lease is not renewed, and immediately if it is lost already.
-    fn check_lease(&mut self) {
-        let now = self.clock.now();
+    fn stop_after_failure(&mut self, now: Moment) {
+        let (Phase::Running, Some(status)) = (self.phase, self.status) else { return };
+        match self.is_killed_by_ctrl_c(status) {
+            true => self.job.terminate_after_ctrl_c(),
+            false => self.job.terminate(),
+        }
+        self.phase = self.phase.stopping(Cause::Aborted, now.after(self.kill_after));
+    }
+
+    fn is_killed_by_ctrl_c(&self, status: ExitStatus) -> bool {
+        status.signal() == Some(libc::SIGINT)
+            && !ctrl_c::has_received_sigint()
+            && self.job_control.command_has_terminal()
+    }
+
+    /// Stops the job in time if the lease is not renewed, and immediately if it is lost already.
+    fn check_lease(&mut self, now: Moment) {
         match self.guard.state() {
             LeaseState::Held { deadline } => {
-                let StopTimes { terminate_at, kill_at } = self.stop_times(deadline);
-                if !self.progress.lost && self.progress.unstoppable != Some(deadline) && now >= terminate_at {
-                    self.stop_in_time(deadline, kill_at);
-                }
-                let (group, is_told) = (self.group, self.progress.lost);
+                let times = self.stop_times(deadline);
                 if let Some(watchdog) = &mut self.watchdog {
-                    watchdog.set_times(group, StopTimes { terminate_at, kill_at }, is_told);
+                    watchdog.set_times(self.job.main, times);
+                }
+                if now >= times.terminate_at {
+                    self.stop_before(deadline, times);
                 }
             }
-            LeaseState::Lost(reason) => {
-                let reach = self.terminate(libc::SIGTERM, now);
-                if !self.progress.lost {
-                    note(&match reach {
-                        Delivery::Forbidden => format!(
-                            "the lock is lost ({reason}), and the command {OF_ANOTHER_USER}: it keeps running without the lock"
-                        ),
-                        Delivery::Delivered | Delivery::GroupGone => {
-                            format!("the lock is lost ({reason}): killing the command")
-                        }
-                    });
-                }
-                self.progress.lost = true;
-            }
+            LeaseState::Lost(reason) => self.kill_after_loss(reason, now),
             LeaseState::Released => {}
         }
     }
 
-    /// Stops the group before the deadline. If it cannot be signalled, the lease is kept, because a renewal may still
+    /// Stops the job before the deadline. If it cannot be signalled, the lease is kept, because a renewal may still
     /// succeed.
-    fn stop_in_time(&mut self, deadline: Moment, kill_at: Moment) {
-        let is_at_most = self.guard.latest().is_some_and(|latest| latest <= deadline);
-        let why = match is_at_most {
-            true => "the maximum hold time is almost reached",
-            false => "the lease could not be renewed in time",
-        };
-        if self.terminate(libc::SIGTERM, kill_at) == Delivery::Forbidden {
+    fn stop_before(&mut self, deadline: Moment, times: StopTimes) {
+        let why = self.why_lease_ends(deadline);
+        if self.phase.has_succeeded() {
+            // The early kill leaves time to record the run as done before the lease expires.
+            let kill_at = times.terminate_at.after(times.kill_at.since(times.terminate_at) / 2);
+            return self.stop_leftovers(why, kill_at);
+        }
+        if self.phase.cause() == Some(Cause::Lease) || self.unstoppable == Some(deadline) {
+            return;
+        }
+        if self.is_group_forbidden() {
             note(&format!(
                 "{why}, and the command {OF_ANOTHER_USER}: it keeps running, and renewals continue"
             ));
-            self.progress.unstoppable = Some(deadline);
+            self.unstoppable = Some(deadline);
         } else {
+            self.job.terminate();
             note(&format!("{why}: stopping the command"));
-            self.progress.lost = true;
+            self.phase = self.phase.stopping(Cause::Lease, times.kill_at);
         }
     }
 
-    fn stop_times(&self, deadline: Moment) -> StopTimes {
-        StopTimes::before(deadline, self.guard.ttl(), self.kill_after)
-    }
-
-    /// Whether this program was stopped for so long that the watchdog has acted.
-    fn is_late(&self) -> bool {
-        match self.guard.state() {
-            LeaseState::Held { deadline } => self.clock.now() >= self.stop_times(deadline).kill_at,
-            LeaseState::Lost(_) => true,
-            LeaseState::Released => false,
+    fn why_lease_ends(&self, deadline: Moment) -> &'static str {
+        match self.guard.latest().is_some_and(|latest| latest <= deadline) {
+            true => "the maximum hold time is almost reached",
+            false => "the lease could not be renewed in time",
         }
     }
 
-    /// Sends SIGTERM, and schedules SIGKILL.
-    fn terminate(&mut self, signal: c_int, kill_at: Moment) -> Delivery {
-        self.progress.told_to_stop = true;
-        if self.progress.killed {
-            return Delivery::Delivered;
+    fn kill_after_loss(&mut self, reason: LossReason, now: Moment) {
+        if self.phase.cause() != Some(Cause::Lease) {
+            let is_forbidden = self.is_group_forbidden();
+            self.job.terminate();
+            note(&match is_forbidden {
+                true => format!(
+                    "the lock is lost ({reason}), and the command {OF_ANOTHER_USER}: it keeps running without the lock"
+                ),
+                false => format!("the lock is lost ({reason}): killing the command"),
+            });
         }
-        let reach = self.signal(signal);
-        if reach != Delivery::Forbidden {
-            system::signal_group(self.group, libc::SIGCONT); // A stopped process would not handle it.
-            self.progress.kill_at = Some(self.progress.kill_at.map_or(kill_at, |before| before.min(kill_at)));
-        }
-        reach
+        self.phase = self.phase.stopping(Cause::Lease, now);
     }
 
-    fn signal(&mut self, signal: c_int) -> Delivery {
-        let group = self.group;
-        signal_past_zombies(REFUSAL_RETRIES, || system::signal_group(group, signal), || self.reap_children())
+    /// Ends the wait for the group of a command that has succeeded.
+    fn stop_leftovers(&mut self, why: &str, kill_at: Moment) {
+        if matches!(self.phase, Phase::Draining { .. }) {
+            let leftovers = list_processes(self.job);
+            self.job.terminate();
+            note(&format!("the command succeeded, but {why}: stopping {leftovers}"));
+        }
+        self.phase = self.phase.stopping(Cause::Leftovers, kill_at);
     }
 
-    fn kill_if_due(&mut self) {
-        let is_due = self.progress.kill_at.is_some_and(|kill_at| self.clock.now() >= kill_at);
-        if is_due && !self.progress.killed {
-            if self.signal(libc::SIGKILL) == Delivery::Forbidden {
-                note(&format!("a remaining process of the command {OF_ANOTHER_USER}: it keeps running"));
+    /// Enters the next phase if its time has come, and sends the signals that the phase calls for.
+    fn act(&mut self, now: Moment) {
+        if matches!(self.phase, Phase::Draining { until } if now >= until) {
+            let why = "its background processes did not finish within --kill-after";
+            self.stop_leftovers(why, now.after(self.kill_after));
+        }
+        match self.phase {
+            Phase::Running | Phase::Draining { .. } => {}
+            Phase::Stopping { kill_at, .. } if now < kill_at => self.job.terminate_orphans(),
+            Phase::Stopping { cause, .. } => {
+                self.phase = Phase::Killing { cause };
+                self.survivors.kill(self.job, now);
+                if !self.survivors.is_any_reported() && self.is_group_forbidden() {
+                    note(&format!("a remaining process of the command {OF_ANOTHER_USER}: it keeps running"));
+                }
             }
-            self.progress.killed = true;
+            Phase::Killing { .. } => self.survivors.kill(self.job, now),
         }
     }
 
-    /// The time of the next scheduled action, if there is one.
-    fn wake_at(&self) -> Option<Moment> {
-        let kill_at = self.progress.kill_at.filter(|_| !self.progress.killed);
-        let terminate_at = match self.guard.state() {
-            LeaseState::Held { deadline }
-                if !self.progress.lost && self.progress.unstoppable != Some(deadline) =>
-            {
-                Some(self.stop_times(deadline).terminate_at)
-            }
-            _ => None,
+    /// The time of the next scheduled action or scan. `checked_at` is when this round of checks began.
+    fn wake_at(&self, checked_at: Moment) -> Option<Moment> {
+        let now = self.clock.now();
+        let poll_at =
+            now.after((now.since(checked_at) * POLL_PAUSE_FACTOR).clamp(POLL_EVERY, POLL_PAUSE_MAX));
+        let for_phase = match self.phase {
+            Phase::Running => None,
+            Phase::Draining { until: at } | Phase::Stopping { kill_at: at, .. } => Some(at.min(poll_at)),
+            Phase::Killing { .. } => Some(poll_at),
         };
-        kill_at.into_iter().chain(terminate_at).min()
+        let terminate_at = self.guard.deadline().map(|deadline| self.stop_times(deadline).terminate_at);
+        for_phase.into_iter().chain(terminate_at.filter(|at| *at > checked_at)).min()
     }
 
-    /// Passes a signal on to the whole group.
-    fn forward(&mut self, number: c_int) {
-        let reach = match is_termination(number) {
-            true => self.terminate(number, self.clock.now().after(self.kill_after)),
-            false if number == libc::SIGCONT && std::mem::take(&mut self.progress.is_suspended) => {
-                self.terminal.map(|terminal| terminal.hand_to(self.group));
-                return self.resume();
+    fn handle_signal(&mut self, number: c_int) {
+        let is_reload = number == libc::SIGHUP && self.recipients == Recipients::MainProcess;
+        let kill_at = self.clock.now().after(self.kill_after);
+        match number {
+            libc::SIGCONT => match self.job_control.handle_sigcont() {
+                OnSigcont::Forward => self.forward(number, |job| job.signal(Recipients::Group, number)),
+                OnSigcont::Resume => self.resume(),
+                OnSigcont::Ignore => {}
+            },
+            // Ctrl-Z also suspends the renewals, so it must reach more than the main process.
+            libc::SIGTSTP => self.forward(number, |job| job.signal(Recipients::Group, number)),
+            _ if !is_termination(number) || is_reload => {
+                let recipients = self.recipients;
+                self.forward(number, |job| job.signal(recipients, number));
             }
-            // The command was resumed already, and may have been stopped again since.
-            false if number == libc::SIGCONT && std::mem::take(&mut self.progress.is_resumed) => return,
-            false => self.signal(number),
-        };
-        if reach == Delivery::Forbidden {
+            // The group gets SIGTERM instead, because a shell's background processes ignore SIGINT and SIGQUIT.
+            _ if matches!(self.phase, Phase::Draining { .. }) => {
+                self.stop_leftovers(
+                    &format!("signal {number} ended the wait for its background processes"),
+                    kill_at,
+                );
+            }
+            _ => {
+                let recipients = self.recipients;
+                self.forward(number, |job| job.forward_termination(recipients, number));
+                self.phase = self.phase.stopping(Cause::Aborted, kill_at);
+            }
+        }
+    }
+
+    fn forward(&mut self, number: c_int, send: impl Fn(Job<'_>) -> Delivery) {
+        if self.deliver(send) == Delivery::Forbidden {
             note(&format!(
                 "signal {number} cannot be sent to the command, which {OF_ANOTHER_USER}: it keeps running under the lock"
             ));
         }
     }
 
-    /// Job control for a stopped command: gives it the terminal if it needs that, and otherwise stops the whole job.
-    fn handle_stop(&mut self, signal: c_int) {
-        let Some(terminal) = self.terminal else { return };
-        let wants_terminal = [libc::SIGTTIN, libc::SIGTTOU].contains(&signal);
-        if wants_terminal && terminal.hand_to(self.group) {
-            return self.resume();
-        }
-        let had_terminal = terminal.take_from(self.group);
-        system::stop(Stopping::Job);
-        // Without a shell, Ctrl-Z is ignored. After any other stop, the command waits for a SIGCONT.
-        self.progress.is_suspended = signal != libc::SIGTSTP;
-        if !self.progress.is_suspended {
-            if had_terminal {
-                terminal.hand_to(self.group);
-            }
-            self.resume();
-            self.progress.is_resumed = true;
-        }
+    /// Whether all that is left of the group belongs to another user.
+    fn is_group_forbidden(&mut self) -> bool {
+        self.deliver(|job| job.signal(Recipients::Group, 0)) == Delivery::Forbidden
+    }
+
+    fn deliver(&mut self, send: impl Fn(Job<'_>) -> Delivery) -> Delivery {
+        let job = self.job;
+        signal_past_zombies(REFUSAL_RETRIES, || send(job), || _ = self.reap_children())
     }
 
     /// Resumes the command, unless the lease ran out while this program was stopped.
     fn resume(&self) {
         let deadline = self.guard.deadline();
         if deadline.is_some_and(|deadline| self.clock.now() < self.stop_times(deadline).terminate_at) {
-            system::signal_group(self.group, libc::SIGCONT);
+            self.job.signal(Recipients::Group, libc::SIGCONT);
         }
+    }
+
+    /// Whether the job has ended too late to count as having run under the lock.
+    fn is_late(&self) -> bool {
+        match self.guard.state() {
+            LeaseState::Held { deadline } => {
+                !self.phase.has_succeeded() && self.clock.now() >= self.stop_times(deadline).kill_at
+            }
+            LeaseState::Lost(_) => true,
+            LeaseState::Released => false,
+        }
+    }
+
+    fn stop_times(&self, deadline: Moment) -> StopTimes {
+        StopTimes::before(deadline, self.guard.ttl(), self.kill_after)
+    }
+}
+
+/// The running processes of a job, for a message.
+fn list_processes(job: Job<'_>) -> String {
+    let mut names = Vec::new();
+    job.for_each_running(|process| names.push(process.to_string()));
+    match names.len() {
+        0 => "the rest of its process group".to_owned(),
+        1..=LISTED_MAX => names.join(", "),
+        len => format!("{} and {} more", names[..LISTED_MAX].join(", "), len - LISTED_MAX),
     }
 }
 
@@ -299,8 +453,8 @@ mod tests {
     #[test]
     fn a_refusal_is_blamed_on_another_user_only_if_it_outlasts_the_zombies() {
         let zombies = Cell::new(2);
-        let as_macos = || if zombies.get() > 0 { Delivery::Forbidden } else { Delivery::GroupGone };
-        assert_eq!(signal_past_zombies(3, as_macos, || zombies.set(zombies.get() - 1)), Delivery::GroupGone);
+        let as_macos = || if zombies.get() > 0 { Delivery::Forbidden } else { Delivery::Gone };
+        assert_eq!(signal_past_zombies(3, as_macos, || zombies.set(zombies.get() - 1)), Delivery::Gone);
         assert_eq!(signal_past_zombies(3, || Delivery::Forbidden, || ()), Delivery::Forbidden);
     }
 }

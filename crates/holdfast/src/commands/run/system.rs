@@ -1,10 +1,11 @@
 //! The system calls of `holdfast lock` that the standard library does not offer.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
 use std::io;
 use std::os::fd::{AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::process::{Command, ExitStatus};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 /// A process, or the group that it leads.
@@ -59,11 +60,12 @@ where
 }
 
 /// Runs `life` in a forked process with its own session and no open file but `kept`. Locks of other threads stay locked
-/// after a fork, so `life` must neither allocate nor take one.
-pub(crate) fn fork_detached(kept: OwnedFd, life: impl FnOnce(OwnedFd)) -> io::Result<()> {
+/// after a fork, so `life` must neither allocate nor take one. Returns the id of the process.
+pub(crate) fn fork_detached(kept: OwnedFd, life: impl FnOnce(OwnedFd)) -> io::Result<Pid> {
     // SAFETY: the child makes system calls that are async-signal-safe, and nothing else, until it ends.
-    if checked(unsafe { libc::fork() })? != 0 {
-        return Ok(());
+    let child = checked(unsafe { libc::fork() })?;
+    if child != 0 {
+        return Ok(child);
     }
     // SAFETY: setsid has no preconditions. The owners of the closed descriptors never run in this child.
     unsafe {
@@ -75,6 +77,19 @@ pub(crate) fn fork_detached(kept: OwnedFd, life: impl FnOnce(OwnedFd)) -> io::Re
     life(kept);
     // SAFETY: `_exit` runs no exit handlers or destructors of the parent.
     unsafe { libc::_exit(0) }
+}
+
+/// Maps zeroed memory that this process shares with the children that it forks later. It is never unmapped.
+pub(crate) fn shared_words(len: usize) -> io::Result<&'static [AtomicU64]> {
+    let (size, access) = (len * size_of::<AtomicU64>(), libc::PROT_READ | libc::PROT_WRITE);
+    let flags = libc::MAP_SHARED | libc::MAP_ANON | libc::MAP_NORESERVE;
+    // SAFETY: the system chooses the address, so no existing memory is affected.
+    let start = unsafe { libc::mmap(std::ptr::null_mut(), size, access, flags, -1, 0) };
+    if start == libc::MAP_FAILED {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: the mapping is aligned to a page, holds `len` zeroed words, and is only accessed through atomics.
+    Ok(unsafe { std::slice::from_raw_parts(start.cast(), len) })
 }
 
 /// The id of this process.
@@ -112,32 +127,68 @@ pub(crate) fn next_change() -> Option<(Pid, Change)> {
     Some((pid, change))
 }
 
-/// The result of signalling a group.
+/// Whether this process has a child, which may be a zombie.
+pub(crate) fn has_children() -> bool {
+    // SAFETY: all zeros are a valid value of this plain structure.
+    let mut info: libc::siginfo_t = unsafe { std::mem::zeroed() };
+    // SAFETY: the pointer is to a structure of our own. The flags keep the call from blocking and from reaping.
+    unsafe { libc::waitid(libc::P_ALL, 0, &raw mut info, libc::WEXITED | libc::WNOHANG | libc::WNOWAIT) == 0 }
+}
+
+/// The result of signalling a process or a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Delivery {
     /// At least one process got the signal.
     Delivered,
-    /// The group is gone.
-    GroupGone,
+    /// The process or group is gone.
+    Gone,
     /// All that is left of it belongs to another user.
     Forbidden,
 }
 
+impl Delivery {
+    pub(crate) fn of<T>(result: io::Result<T>) -> Self {
+        match result {
+            Ok(_) => Self::Delivered,
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Self::Forbidden,
+            Err(_) => Self::Gone,
+        }
+    }
+}
+
 /// Sends a signal to every process of a group that this user may signal.
 pub(crate) fn signal_group(group: Pid, signal: c_int) -> Delivery {
-    // SAFETY: kill takes two numbers.
-    match checked(unsafe { libc::kill(-group, signal) }) {
-        Ok(_) => Delivery::Delivered,
-        Err(error) if error.raw_os_error() == Some(libc::EPERM) => Delivery::Forbidden,
-        Err(_) => Delivery::GroupGone,
-    }
+    kill(-group, signal)
+}
+
+/// Sends a signal to a child. It must not have been reaped, or its id may belong to another process.
+pub(crate) fn signal_child(child: Pid, signal: c_int) -> Delivery {
+    kill(child, signal)
 }
 
 /// Whether no process is left in a group.
 pub(crate) fn is_group_gone(group: Pid) -> bool {
-    // SAFETY: kill takes two numbers; signal 0 only asks.
-    let status = unsafe { libc::kill(-group, 0) };
-    status == -1 && io::Error::last_os_error().raw_os_error() == Some(libc::ESRCH)
+    kill(-group, 0) == Delivery::Gone
+}
+
+/// Whether any process has this id.
+pub(crate) fn process_exists(pid: Pid) -> bool {
+    kill(pid, 0) != Delivery::Gone
+}
+
+fn kill(target: Pid, signal: c_int) -> Delivery {
+    // SAFETY: kill takes two numbers.
+    Delivery::of(checked(unsafe { libc::kill(target, signal) }))
+}
+
+/// Installs a signal handler that is told who sent the signal. The handler must be async-signal-safe.
+pub(crate) fn set_handler(signal: c_int, handler: extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void)) {
+    // SAFETY: an all-zero sigaction is a valid value of this plain structure.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+    action.sa_sigaction = handler as libc::sighandler_t;
+    action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
+    // SAFETY: the pointer is to a structure of our own, and the handler has the signature that SA_SIGINFO requires.
+    unsafe { libc::sigaction(signal, &raw const action, std::ptr::null_mut()) };
 }
 
 /// Whether a signal was set to be ignored by whoever started this process, as `nohup` does.
@@ -168,7 +219,7 @@ impl SignalMask {
     }
 
     /// Makes this the thread's mask.
-    fn restore(&self) {
+    pub(crate) fn restore(&self) {
         // SAFETY: the pointer is to a signal set that pthread_sigmask itself has filled.
         unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, &raw const self.0, std::ptr::null_mut()) };
     }
@@ -187,16 +238,21 @@ pub(crate) enum Stopping {
 ///
 /// Without job control, as under `ssh -t` and `kubectl exec`, the kernel ignores the signal and this returns immediately.
 pub(crate) fn stop(who: Stopping) {
+    signal_with_default_action(who, libc::SIGTSTP);
+}
+
+/// Sends a signal that affects this process as if it had no handler.
+pub(crate) fn signal_with_default_action(who: Stopping, signal: c_int) {
     // SAFETY: all-zero actions are valid values of this plain structure, and mean the default action.
     let (default, mut before): (libc::sigaction, libc::sigaction) = unsafe { std::mem::zeroed() };
     // SAFETY: the pointers are to structures of our own; kill and raise take numbers. The signal comes before they return.
     unsafe {
-        libc::sigaction(libc::SIGTSTP, &raw const default, &raw mut before);
+        libc::sigaction(signal, &raw const default, &raw mut before);
         match who {
-            Stopping::Itself => libc::raise(libc::SIGTSTP),
-            Stopping::Job => libc::kill(0, libc::SIGTSTP),
+            Stopping::Itself => libc::raise(signal),
+            Stopping::Job => libc::kill(0, signal),
         };
-        libc::sigaction(libc::SIGTSTP, &raw const before, std::ptr::null_mut());
+        libc::sigaction(signal, &raw const before, std::ptr::null_mut());
     }
 }
 

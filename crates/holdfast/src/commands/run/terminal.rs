@@ -24,7 +24,12 @@ impl Terminal {
 
     /// Whether this program's group is in the foreground.
     fn is_ours(&self) -> bool {
-        system::foreground_group(self.device.as_fd()) == Some(self.own_group)
+        self.is_with(self.own_group)
+    }
+
+    /// Whether a group is in the foreground.
+    pub(crate) fn is_with(&self, group: Pid) -> bool {
+        system::foreground_group(self.device.as_fd()) == Some(group)
     }
 
     /// The descriptor through which a command takes the terminal before it starts, if it is to have it immediately.
@@ -44,7 +49,7 @@ impl Terminal {
 
     /// Takes the terminal back from a group, if that still has it, and tells whether it had.
     pub(crate) fn take_from(&self, group: Pid) -> bool {
-        let has_it = system::foreground_group(self.device.as_fd()) == Some(group);
+        let has_it = self.is_with(group);
         if has_it {
             system::set_foreground_group(self.device.as_fd(), self.own_group);
         }

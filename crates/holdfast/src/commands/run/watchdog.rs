@@ -7,11 +7,14 @@ use std::time::Duration;
 
 use holdfast_client::{Clock, Moment};
 
+use super::job::{Job, JobState, Recipients};
 use super::lease::StopTimes;
-use super::system::{self, Pid};
+use super::system::{self, Delivery, Pid};
 
 /// The longest sleep between two reads of the clock, which runs during a suspension.
 const SLICE: Duration = Duration::from_millis(250);
+/// The interval between two scans of the processes while the job is being stopped.
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// The process group, and the times of SIGTERM and SIGKILL in nanoseconds since boot. It fits into one atomic pipe
 /// write.
@@ -28,10 +31,9 @@ pub(crate) struct Watchdog {
 
 impl Watchdog {
     /// Starts the process in its own session, so that signals for this program's group do not reach it.
-    pub(crate) fn start(clock: &Clock) -> io::Result<Self> {
+    pub(crate) fn start(clock: &Clock, state: &JobState) -> io::Result<Self> {
         let (reader, writer) = io::pipe()?;
-        let clock = clock.clone();
-        system::fork_detached(OwnedFd::from(reader), move |reader| watch(reader, &clock))?;
+        state.exclude(system::fork_detached(OwnedFd::from(reader), |reader| watch(reader, clock, state))?);
         Ok(Self { pipe: writer, sent: DISMISSED })
     }
 
@@ -41,13 +43,12 @@ impl Watchdog {
         move || system::write_words(pipe, &schedule(system::own_pid(), times))
     }
 
-    /// Sets the times of the signals. `is_terminating` means that the group has had its SIGTERM.
-    pub(crate) fn set_times(&mut self, group: Pid, times: StopTimes, is_terminating: bool) {
-        let [group, terminate_at, kill_at] = schedule(group, times);
-        self.notify([group, if is_terminating { u64::MAX } else { terminate_at }, kill_at]);
+    /// Sets the times of the signals.
+    pub(crate) fn set_times(&mut self, group: Pid, times: StopTimes) {
+        self.notify(schedule(group, times));
     }
 
-    /// Ends the watchdog, once the group is empty.
+    /// Ends the watchdog, once the job is gone.
     pub(crate) fn dismiss(mut self) {
         self.notify(DISMISSED);
     }
@@ -72,26 +73,35 @@ fn nanos(moment: Moment) -> u64 {
 }
 
 /// The watchdog's main loop. It runs after a fork, so it must neither allocate nor take a lock.
-fn watch(pipe: OwnedFd, clock: &Clock) {
+fn watch(pipe: OwnedFd, clock: &Clock, state: &JobState) {
     let mut pipe = File::from(pipe);
     let [mut group, mut terminate_at, mut kill_at] = DISMISSED;
     loop {
+        let job = Pid::try_from(group).ok().filter(|group| *group != 0).map(|group| state.job(group));
         let now = nanos(clock.now());
-        if group != 0 && now >= kill_at {
-            return end(group, libc::SIGKILL);
-        }
-        if group != 0 && now >= terminate_at {
-            end(group, libc::SIGTERM);
-            end(group, libc::SIGCONT); // A stopped process would not handle it.
-            terminate_at = u64::MAX;
-        }
-        let next = if group == 0 { u64::MAX } else { terminate_at.min(kill_at) };
-        if !system::is_readable(&pipe, Duration::from_nanos(next.saturating_sub(now)).min(SLICE)) {
+        let until = |moment: u64| Duration::from_nanos(moment.saturating_sub(nanos(clock.now())));
+        let pause = match job {
+            None => SLICE,
+            Some(_) if now < terminate_at => until(terminate_at).min(SLICE),
+            Some(job) if now < kill_at => {
+                terminate(job);
+                until(kill_at).min(POLL_EVERY)
+            }
+            Some(job) => match kill(job) {
+                Some(pause) => pause,
+                None => return,
+            },
+        };
+        if !system::is_readable(&pipe, pause) {
             continue;
         }
         let mut bytes = [0; SCHEDULE_LEN];
         if pipe.read_exact(&mut bytes).is_err() {
-            return end(group, libc::SIGKILL); // This program is dead.
+            // This program is dead, so its orphans have gone to another parent and cannot be found.
+            if let Some(job) = job {
+                job.signal(Recipients::Group, libc::SIGKILL);
+            }
+            return;
         }
         let word = |at: usize| {
             let mut word = [0; 8];
@@ -105,12 +115,35 @@ fn watch(pipe: OwnedFd, clock: &Clock) {
     }
 }
 
-fn end(group: u64, signal: libc::c_int) {
-    if let Ok(group) = Pid::try_from(group)
-        && group != 0
-    {
-        let _ = system::signal_group(group, signal); // This program reports the result, if it still runs.
+/// Does what the supervisor would do to stop the job gracefully. Signals that it has already sent are not repeated.
+fn terminate(job: Job<'_>) {
+    if take_over(job) {
+        job.terminate();
+        job.terminate_orphans();
     }
+}
+
+/// Kills the job. Returns how long to wait before trying again, or `None` if the job is gone.
+fn kill(job: Job<'_>) -> Option<Duration> {
+    take_over(job);
+    let mut pause = SLICE;
+    job.kill(|_, delivery| {
+        if delivery != Delivery::Forbidden {
+            pause = POLL_EVERY;
+        }
+    });
+    // The second scan finds a process whose parent exited during the first one.
+    (!(0..2).all(|_| job.is_gone())).then_some(pause)
+}
+
+/// Tells the supervisor that the job counts as stopped. Returns false instead if the command cannot be signalled: it
+/// keeps running, and a late renewal may still save its lock.
+fn take_over(job: Job<'_>) -> bool {
+    let is_stoppable = job.signal(Recipients::Group, 0) != Delivery::Forbidden;
+    if is_stoppable {
+        job.mark_stopped_by_watchdog();
+    }
+    is_stoppable
 }
 
 #[cfg(test)]

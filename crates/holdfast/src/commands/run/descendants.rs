@@ -1,0 +1,261 @@
+//! Finds the processes that the command has started, whichever group or session they have moved to.
+//!
+//! `holdfast lock` is a child subreaper, so all descendants of the command stay below it in the process tree. When a
+//! parent exits, however, the tree no longer shows where its children came from. Each process therefore gets a [`Role`]
+//! when it is first seen, and keeps it. The first scan runs just before the first signal, so that a daemon can be told
+//! from a process that the signal turns into an orphan.
+//!
+//! The roles are in memory that is shared with the watchdog, so either process can continue a stop that the other one
+//! began. The watchdog is a forked child, so only [`Descendants::new`] may allocate, and nothing may take a lock.
+
+use std::io;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
+
+use holdfast_os::Process;
+
+use super::system::{self, Pid};
+
+/// The descendants of this process.
+#[derive(Clone)]
+pub(crate) struct Descendants {
+    supervisor: Process,
+    other_children: OtherChildren,
+    /// A string that is only in the environment of the command and its descendants.
+    marker: Box<[u8]>,
+    roles: Roles,
+}
+
+/// What a process is to the job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Role {
+    /// The command did not start it.
+    Unrelated = 1,
+    /// A process in another session whose parent had exited before the first signal, or a descendant of one.
+    Daemon = 2,
+    /// It must be gone before the lock is released.
+    Job = 3,
+}
+
+/// When a scan takes place, which decides the role of a process that has none yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scan {
+    /// An orphan in another session is a daemon.
+    BeforeFirstSignal,
+    /// A new process may belong to a `trap` handler, so it gets no SIGTERM.
+    AfterFirstSignal,
+}
+
+/// Which children this process can have that do not descend from the command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum OtherChildren {
+    /// Only the watchdog.
+    None,
+    /// As PID 1, it adopts the orphans of commands such as `docker exec`, which are outside of its session.
+    InOtherSessions,
+    /// It has inherited children through `exec`, and adopts their orphans too.
+    InAnySession,
+}
+
+impl Descendants {
+    /// Must be called before the watchdog and the command start. Returns `None` if there is no usable `/proc`.
+    pub(crate) fn new(marker: String) -> Option<Self> {
+        let supervisor = holdfast_os::own_process()?;
+        let other_children = match (system::has_children(), supervisor.pid, supervisor.session) {
+            // All sessions from outside of the PID namespace have the id 0.
+            (true, _, _) | (false, 1, 0) => OtherChildren::InAnySession,
+            (false, 1, _) => OtherChildren::InOtherSessions,
+            (false, _, _) => OtherChildren::None,
+        };
+        let roles = Roles::new().ok()?;
+        Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles })
+    }
+
+    /// Records that a child of this process is not part of the job.
+    pub(crate) fn exclude(&self, pid: Pid) {
+        if let Some(process) = holdfast_os::find_process(pid) {
+            self.roles.assign(&process, Role::Unrelated, Scan::BeforeFirstSignal);
+        }
+    }
+
+    /// Visits the processes of the job, including zombies. `group` is the command's group, if that still exists.
+    pub(crate) fn for_each(
+        &self,
+        group: Option<Pid>,
+        scan: Scan,
+        mut visit: impl FnMut(Process),
+    ) -> io::Result<()> {
+        holdfast_os::for_each_process(|process| {
+            if self.role(&process, group, scan) == Some(Role::Job) {
+                visit(process);
+            }
+        })
+    }
+
+    /// Whether the supervisor is the parent of a process, so that no other process passes signals on to it.
+    pub(crate) fn is_adopted(&self, process: &Process) -> bool {
+        process.parent == self.supervisor.pid
+    }
+
+    /// Records that a process needs no more graceful signals. Returns true only for the first caller, and never for a
+    /// process that started after the first signal.
+    pub(crate) fn mark_signalled(&self, process: &Process) -> bool {
+        self.roles.mark_signalled(process)
+    }
+
+    /// Returns `None` if the origin of the process is unknown. Such a process is not signalled.
+    fn role(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
+        if process.started < self.supervisor.started || process.pid == self.supervisor.pid {
+            return Some(Role::Unrelated);
+        }
+        let role = match self.roles.get(process) {
+            Some(role) => role,
+            None => self.roles.assign(process, self.classify(process, group, scan)?, scan),
+        };
+        if process.session != self.supervisor.session {
+            self.roles.add_to_session(process.session, role);
+        }
+        Some(role)
+    }
+
+    fn classify(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
+        if group.is_some_and(|group| process.group == group || process.pid == group) {
+            return Some(Role::Job);
+        }
+        if self.is_adopted(process) {
+            return self.is_from_command(process).then(|| self.role_of_orphan(process, scan));
+        }
+        let parent = holdfast_os::find_process(process.parent);
+        let Some(parent) = parent.filter(|parent| parent.started <= process.started) else {
+            // Either the parent has just exited and the process has a new one, or the parent is hidden from us.
+            let current = holdfast_os::find_process(process.pid)?;
+            let is_reparented = current.started == process.started && current.parent != process.parent;
+            return if is_reparented { self.classify(&current, group, scan) } else { None };
+        };
+        // A nested `holdfast lock` adopts orphans too. Its own command never leaves its session.
+        let is_nested_orphan = parent.name == self.supervisor.name && process.session != parent.session;
+        match self.role(&parent, group, scan)? {
+            Role::Job if is_nested_orphan => Some(self.role_of_orphan(process, scan)),
+            role => Some(role),
+        }
+    }
+
+    /// Whether a child of the supervisor is known to descend from the command.
+    fn is_from_command(&self, child: &Process) -> bool {
+        let is_certain = match self.other_children {
+            OtherChildren::None => true,
+            OtherChildren::InOtherSessions => child.session == self.supervisor.session,
+            OtherChildren::InAnySession => false,
+        };
+        is_certain
+            || self.roles.of_session(child.session).is_some()
+            || holdfast_os::environment_contains(child.pid, &self.marker)
+    }
+
+    fn role_of_orphan(&self, orphan: &Process, scan: Scan) -> Role {
+        match scan {
+            _ if orphan.session == self.supervisor.session => Role::Job,
+            Scan::BeforeFirstSignal => Role::Daemon,
+            Scan::AfterFirstSignal => self.roles.of_session(orphan.session).unwrap_or(Role::Job),
+        }
+    }
+}
+
+/// One shared word for each possible process id. The system only allocates the pages that are used.
+///
+/// The upper bits are the process's start time, so a later process with the same id does not inherit its role. The
+/// session bits describe the session with this id, which can outlast the process that created it.
+#[derive(Clone, Copy)]
+struct Roles(&'static [AtomicU64]);
+
+/// Linux's `PID_MAX_LIMIT`.
+const PID_LIMIT: usize = 1 << 22;
+const ROLE_BITS: u64 = 0b11;
+const SIGNALLED: u64 = 1 << 2;
+const SESSION_HAS_DAEMON: u64 = 1 << 3;
+const SESSION_HAS_JOB: u64 = 1 << 4;
+const STARTED_SHIFT: u32 = 5;
+
+impl Roles {
+    fn new() -> io::Result<Self> {
+        system::shared_words(PID_LIMIT).map(Self)
+    }
+
+    fn word(self, pid: Pid) -> Option<&'static AtomicU64> {
+        self.0.get(usize::try_from(pid).ok()?)
+    }
+
+    fn get(self, process: &Process) -> Option<Role> {
+        role_in(self.word(process.pid)?.load(SeqCst), process)
+    }
+
+    /// Returns the role that the process has afterwards, which differs if the other process has assigned one first.
+    fn assign(self, process: &Process, role: Role, scan: Scan) -> Role {
+        let signalled = if scan == Scan::AfterFirstSignal { SIGNALLED } else { 0 };
+        let assigned = (process.started << STARTED_SHIFT) | signalled | role as u64;
+        let update = |word: u64| match role_in(word, process) {
+            Some(_) => None,
+            None if word & ROLE_BITS == 0 => Some(word | assigned),
+            // The id was reused, so the session with this id has ended too.
+            None => Some(assigned),
+        };
+        let earlier = self.word(process.pid).and_then(|word| word.fetch_update(SeqCst, SeqCst, update).err());
+        earlier.and_then(|word| role_in(word, process)).unwrap_or(role)
+    }
+
+    fn mark_signalled(self, process: &Process) -> bool {
+        let update =
+            |word| (role_in(word, process).is_some() && word & SIGNALLED == 0).then_some(word | SIGNALLED);
+        self.word(process.pid).is_some_and(|word| word.fetch_update(SeqCst, SeqCst, update).is_ok())
+    }
+
+    fn add_to_session(self, session: Pid, role: Role) {
+        let bit = match role {
+            Role::Unrelated => return,
+            Role::Daemon => SESSION_HAS_DAEMON,
+            Role::Job => SESSION_HAS_JOB,
+        };
+        if let Some(word) = self.word(session) {
+            word.fetch_or(bit, SeqCst);
+        }
+    }
+
+    /// The role of a new orphan in this session. If both could have started it, the job counts rather than a daemon.
+    fn of_session(self, session: Pid) -> Option<Role> {
+        let word = self.word(session)?.load(SeqCst);
+        let roles = [(SESSION_HAS_JOB, Role::Job), (SESSION_HAS_DAEMON, Role::Daemon)];
+        roles.into_iter().find_map(|(bit, role)| (word & bit != 0).then_some(role))
+    }
+}
+
+fn role_in(word: u64, process: &Process) -> Option<Role> {
+    let role =
+        [Role::Unrelated, Role::Daemon, Role::Job].into_iter().find(|role| *role as u64 == word & ROLE_BITS);
+    role.filter(|_| word >> STARTED_SHIFT == process.started)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reused_id_inherits_neither_the_role_nor_the_session_of_the_earlier_process() {
+        let (roles, earlier) = (Roles::new().unwrap(), holdfast_os::own_process().unwrap());
+        roles.assign(&earlier, Role::Job, Scan::BeforeFirstSignal);
+        roles.add_to_session(earlier.pid, Role::Job);
+        let mut later = earlier;
+        later.started += 1;
+        assert_eq!((roles.get(&earlier), roles.get(&later)), (Some(Role::Job), None));
+        assert!(!roles.mark_signalled(&later));
+        roles.assign(&later, Role::Unrelated, Scan::AfterFirstSignal);
+        assert_eq!((roles.get(&later), roles.of_session(later.pid)), (Some(Role::Unrelated), None));
+    }
+
+    #[test]
+    fn a_process_keeps_its_first_role_and_is_signalled_once() {
+        let (roles, process) = (Roles::new().unwrap(), holdfast_os::own_process().unwrap());
+        roles.assign(&process, Role::Job, Scan::BeforeFirstSignal);
+        assert_eq!(roles.assign(&process, Role::Daemon, Scan::BeforeFirstSignal), Role::Job);
+        assert_eq!([(); 2].map(|()| roles.mark_signalled(&process)), [true, false]);
+    }
+}

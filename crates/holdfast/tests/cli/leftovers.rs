@@ -1,0 +1,83 @@
+//! `holdfast lock` lets the background processes of a successful command finish.
+
+use std::time::Duration;
+
+use crate::jobs::{Jobs, NO_KILL};
+use crate::processes::{lives, signal, status, until};
+
+/// Exits with 0 while a worker is still running.
+fn leaving(worker: &str) -> String {
+    format!("{worker} & until [ -s @pid ]; do sleep 0.02; done; echo $$ > @main")
+}
+
+/// Waits until `holdfast lock` has reaped the command.
+pub(crate) async fn until_reaped(jobs: &Jobs) {
+    let path = format!("/proc/{}", jobs.notes.pid("main").await);
+    until("the command's exit", || (!std::path::Path::new(&path).exists()).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_process_substitution_writes_its_whole_output() {
+    let jobs = Jobs::new().await;
+    let script =
+        "exec bash -c 'seq 400000 | tee >(gzip | (cat; sleep 0.3; echo > @closed) > @dump.gz) | sha256sum'";
+    assert_eq!(status(jobs.lock(&NO_KILL, script).spawn().unwrap()).await, 0);
+    assert_eq!((jobs.stderr().as_str(), jobs.notes.read("closed").is_some()), ("", true));
+    let check = "test $(zcat @dump.gz | wc -l) = 400000";
+    assert_eq!(status(jobs.shell("sh", check).spawn().unwrap()).await, 0);
+}
+
+#[tokio::test]
+async fn the_lock_is_renewed_while_the_group_finishes() {
+    let jobs = Jobs::with_lease(3_000, None).await;
+    let child = jobs.lock(&["--ttl", "3s", "--kill-after", "10m"], &leaving("@work pid")).spawn().unwrap();
+    until_reaped(&jobs).await;
+    jobs.fake.until_seen("renew", jobs.fake.seen("renew").len() + 2).await;
+    jobs.assert_untouched("pid").await;
+    std::fs::remove_file(jobs.notes.path("work")).unwrap();
+    assert_eq!(status(child).await, 0);
+    jobs.assert_released_after_the_worker("a worker that finishes");
+}
+
+#[tokio::test]
+async fn a_process_that_does_not_finish_is_named_and_stopped() {
+    let jobs = Jobs::new().await;
+    let script = "tail -f /dev/null & echo $! > @pid";
+    assert_eq!(status(jobs.lock(&["--kill-after", "1s", "--quiet"], script).spawn().unwrap()).await, 0);
+    let named = format!("within --kill-after: stopping \"tail\" (pid {})\n", jobs.notes.pid("pid").await);
+    assert!(jobs.stderr().ends_with(&named), "{}", jobs.stderr());
+    jobs.assert_released_after_the_worker(script);
+}
+
+#[tokio::test]
+async fn a_process_outside_the_group_is_neither_awaited_nor_signalled() {
+    let jobs = Jobs::new().await;
+    let script = format!(
+        "timeout 1h @work outside & until [ -s @outside ]; do sleep 0.02; done; {}",
+        leaving("@work pid stubborn")
+    );
+    assert_eq!(status(jobs.lock(&["--kill-after", "200ms"], &script).spawn().unwrap()).await, 0);
+    jobs.assert_released_after_the_worker(&script);
+    jobs.assert_untouched("outside").await;
+}
+
+#[tokio::test]
+async fn a_termination_signal_ends_the_wait() {
+    for number in [libc::SIGTERM, libc::SIGINT] {
+        let jobs = Jobs::new().await;
+        let child = jobs.lock(&NO_KILL, &leaving("@work pid")).spawn().unwrap();
+        until_reaped(&jobs).await;
+        signal(child.id().unwrap(), number);
+        assert_eq!((status(child).await, jobs.sigterms("pid")), (0, 1));
+    }
+}
+
+#[tokio::test]
+async fn the_maximum_hold_ends_the_wait_and_the_run_still_counts() {
+    let jobs = Jobs::with_lease(60_000, Some(Duration::from_secs(6))).await;
+    let options = ["--once", "1h", "--max-hold", "6s", "--kill-after", "10m"];
+    assert_eq!(status(jobs.lock(&options, &leaving("@work pid stubborn")).spawn().unwrap()).await, 0);
+    assert_eq!(jobs.fake.seen("release")[0].body["done"], true);
+    assert!(!lives(jobs.notes.pid("pid").await));
+    assert!(jobs.stderr().contains("succeeded, but the maximum hold time"), "{}", jobs.stderr());
+}
