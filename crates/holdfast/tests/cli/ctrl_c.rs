@@ -6,7 +6,6 @@ use tokio::process::Child;
 
 use crate::fake::{Reply, agree};
 use crate::jobs::{Jobs, NO_KILL};
-use crate::leftovers::until_reaped;
 use crate::processes::{exit_status, signal, status};
 use crate::pty::Pty;
 
@@ -103,7 +102,7 @@ async fn ctrl_c_ends_the_wait_for_background_processes() {
     let (jobs, mut pty) = (Jobs::new().await, Pty::open());
     let child =
         pty.spawn(jobs.lock(&NO_KILL, "@work pid & until [ -s @pid ]; do sleep 0.02; done; echo $$ > @main"));
-    until_reaped(&jobs).await;
+    jobs.until_reaped().await;
     pty.until_foreground(child.id().unwrap()).await;
     pty.write(CTRL_C);
     assert_eq!(exit_status(child).await.signal(), Some(libc::SIGINT));

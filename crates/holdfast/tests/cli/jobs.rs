@@ -8,7 +8,7 @@ use serde_json::Value;
 use tokio::process::{Child, Command};
 
 use crate::fake::{Fake, Reply, agree};
-use crate::processes::{Notes, lives, lock, signal, status};
+use crate::processes::{Notes, lives, lock, signal, status, until};
 
 /// `@work NAME` writes its id to the note `NAME`, and runs until the test ends. It appends each SIGTERM to the note
 /// `NAME.got`, and then exits unless its second argument is `stubborn`.
@@ -105,6 +105,12 @@ impl Jobs {
         self.notes.pid("pid").await;
         signal(child.id().unwrap(), libc::SIGTERM);
         status(child).await
+    }
+
+    /// Waits until `holdfast lock` has reaped the process in the note `main`.
+    pub(crate) async fn until_reaped(&self) {
+        let path = format!("/proc/{}", self.notes.pid("main").await);
+        until("the command's exit", || (!std::path::Path::new(&path).exists()).then_some(())).await;
     }
 
     /// Asserts that the lock was released, and only after the worker `pid` had exited.

@@ -3,17 +3,11 @@
 use std::time::Duration;
 
 use crate::jobs::{Jobs, NO_KILL};
-use crate::processes::{lives, signal, status, until};
+use crate::processes::{lives, signal, status};
 
 /// Exits with 0 while a worker is still running.
 fn leaving(worker: &str) -> String {
     format!("{worker} & until [ -s @pid ]; do sleep 0.02; done; echo $$ > @main")
-}
-
-/// Waits until `holdfast lock` has reaped the command.
-pub(crate) async fn until_reaped(jobs: &Jobs) {
-    let path = format!("/proc/{}", jobs.notes.pid("main").await);
-    until("the command's exit", || (!std::path::Path::new(&path).exists()).then_some(())).await;
 }
 
 #[tokio::test]
@@ -31,7 +25,7 @@ async fn a_process_substitution_writes_its_whole_output() {
 async fn the_lock_is_renewed_while_the_group_finishes() {
     let jobs = Jobs::with_lease(3_000, None).await;
     let child = jobs.lock(&["--ttl", "3s", "--kill-after", "10m"], &leaving("@work pid")).spawn().unwrap();
-    until_reaped(&jobs).await;
+    jobs.until_reaped().await;
     jobs.fake.until_seen("renew", jobs.fake.seen("renew").len() + 2).await;
     jobs.assert_untouched("pid").await;
     std::fs::remove_file(jobs.notes.path("work")).unwrap();
@@ -66,7 +60,7 @@ async fn a_termination_signal_ends_the_wait() {
     for number in [libc::SIGTERM, libc::SIGINT] {
         let jobs = Jobs::new().await;
         let child = jobs.lock(&NO_KILL, &leaving("@work pid")).spawn().unwrap();
-        until_reaped(&jobs).await;
+        jobs.until_reaped().await;
         signal(child.id().unwrap(), number);
         assert_eq!((status(child).await, jobs.sigterms("pid")), (0, 1));
     }

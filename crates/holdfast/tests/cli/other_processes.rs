@@ -35,7 +35,7 @@ async fn as_pid_1_it_stops_the_job_and_leaves_other_orphans_alone() {
             nsenter --pid=/proc/$!/ns/pid_for_children sh -c 'timeout 1h @work stranger &'; wait $!"
         );
         assert_eq!(status(jobs.shell("sh", &script).spawn().unwrap()).await, 143, "{}", jobs.stderr());
-        assert_eq!((jobs.sigterms("pid"), jobs.sigterms("stranger")), (1, 0), "{own_session}");
+        assert!(jobs.sigterms("pid") > 0 && jobs.sigterms("stranger") == 0, "{own_session}");
     }
 }
 

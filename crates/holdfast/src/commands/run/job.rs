@@ -164,10 +164,10 @@ impl Job<'_> {
             (Stage::PartlySignalled, Some(_)) if self.is_main_reaped() => {
                 self.terminate_each(Descendants::is_adopted);
             }
-            (Stage::PartlySignalled, None) if self.is_main_reaped() => {
-                if self.advance(Stage::PartlySignalled, Stage::GroupSignalled) {
-                    self.signal_and_resume(Recipients::Group, libc::SIGTERM);
-                }
+            (Stage::PartlySignalled, None)
+                if self.is_main_reaped() && self.advance(Stage::PartlySignalled, Stage::GroupSignalled) =>
+            {
+                self.signal_and_resume(Recipients::Group, libc::SIGTERM);
             }
             _ => {}
         }

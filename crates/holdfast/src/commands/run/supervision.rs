@@ -198,11 +198,8 @@ impl<'a> Supervision<'a> {
                     self.job.mark_main_reaped();
                     self.status = Some(status);
                 }
-                Change::Stopped(signal) => {
-                    if self.job_control.handle_stop(signal) {
-                        self.resume();
-                    }
-                }
+                Change::Stopped(signal) if self.job_control.handle_stop(signal) => self.resume(),
+                Change::Stopped(_) => {}
             }
         }
         has_reaped
@@ -210,8 +207,10 @@ impl<'a> Supervision<'a> {
 
     /// Continues a stop that the watchdog began while this process was suspended.
     fn check_watchdog(&mut self, now: Moment) {
-        let is_news = !self.phase.has_succeeded() && self.phase.cause() != Some(Cause::Lease);
-        if let (true, Some(deadline)) = (is_news && self.job.is_stopped_by_watchdog(), self.guard.deadline())
+        if self.job.is_stopped_by_watchdog()
+            && !self.phase.has_succeeded()
+            && self.phase.cause() != Some(Cause::Lease)
+            && let Some(deadline) = self.guard.deadline()
         {
             note(&format!("{}: stopping the command", self.why_lease_ends(deadline)));
             let kill_at = self.stop_times(deadline).kill_at.min(now.after(self.kill_after));
