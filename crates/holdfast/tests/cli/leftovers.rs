@@ -14,7 +14,7 @@ fn leaving(worker: &str) -> String {
 async fn a_process_substitution_writes_its_whole_output() {
     let jobs = Jobs::new().await;
     let script =
-        "exec bash -c 'seq 400000 | tee >(gzip | (cat; sleep 0.3; echo > @closed) > @dump.gz) | sha256sum'";
+        "exec bash -c 'seq 400000 | tee >(exec > @dump.gz; gzip; sleep 0.3; echo > @closed) | sha256sum'";
     assert_eq!(status(jobs.lock(&NO_KILL, script).spawn().unwrap()).await, 0);
     assert_eq!((jobs.stderr().as_str(), jobs.notes.read("closed").is_some()), ("", true));
     let check = "test $(zcat @dump.gz | wc -l) = 400000";
