@@ -81,6 +81,16 @@ async fn the_scheduled_job_of_the_page_runs_once() {
 }
 
 #[tokio::test]
+async fn the_script_of_the_page_locks_itself() {
+    let cluster = Cluster::start(1).await;
+    let script = block_of("docs/guide/jobs.md", "sh", "HOLDFAST_LOCK");
+    let lines = format!(
+        "cat >deploy <<'END'\n{script}\nholdfast check-fence deploy $HOLDFAST_FENCE >&2\nEND\nsh deploy 'a b'"
+    );
+    terminal_of(&cluster).run(&lines, "deploying a b\n").unwrap();
+}
+
+#[tokio::test]
 async fn a_history_is_recorded_and_checked_as_the_page_shows() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
