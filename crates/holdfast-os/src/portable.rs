@@ -54,6 +54,9 @@ pub fn signal_process(_process: &Process, _signal: c_int) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Does nothing, because no other process could read the tag.
+pub fn set_tag(_pid: libc::pid_t, _tag: u64) {}
+
 /// Returns false, because there is no `/proc`.
 pub fn environment_contains(_pid: libc::pid_t, _text: &[u8]) -> bool {
     false

@@ -8,6 +8,9 @@ use libc::pid_t;
 /// The kernel truncates a program's name to this many bytes.
 pub(crate) const NAME_LEN_MAX: usize = 15;
 
+/// A tag is stored as this `RLIMIT_RSS` plus the tag. It is far more memory than any machine has.
+pub(crate) const TAG_BASE: u64 = 1 << 62;
+
 /// A process at the moment when it was read. It is displayed as `"gzip" (pid 42)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Process {
@@ -24,12 +27,19 @@ pub struct Process {
     /// Whether all its threads have exited.
     pub is_zombie: bool,
     /// The program's name, padded with zeros.
-    pub name: [u8; NAME_LEN_MAX],
+    pub(crate) name: [u8; NAME_LEN_MAX],
+    /// The soft `RLIMIT_RSS`, which stores the tag.
+    pub(crate) rss_limit: u64,
     /// Bit `n - 1` is set if the process has a handler for signal `n`.
     pub(crate) handled_signals: u64,
 }
 
 impl Process {
+    /// The number that [`set_tag`](crate::set_tag) gave to this process or to an ancestor, or 0 if there is none.
+    pub fn tag(&self) -> u64 {
+        self.rss_limit.checked_sub(TAG_BASE).filter(|tag| *tag < TAG_BASE).unwrap_or(0)
+    }
+
     /// Whether the process has a handler for a signal from 1 to 31.
     pub fn handles(&self, signal: c_int) -> bool {
         (1..32).contains(&signal) && self.handled_signals & (1 << (signal - 1)) != 0

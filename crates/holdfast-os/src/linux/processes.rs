@@ -10,9 +10,11 @@ use std::mem::MaybeUninit;
 use libc::pid_t;
 use rustix::fs::{Mode, OFlags, RawDir, open};
 use rustix::io::Errno;
-use rustix::process::{Pid, PidfdFlags, Signal, getpid, kill_process, pidfd_open, pidfd_send_signal};
+use rustix::process::{
+    Pid, PidfdFlags, Resource, Rlimit, Signal, getpid, kill_process, pidfd_open, pidfd_send_signal, prlimit,
+};
 
-use crate::process::{NAME_LEN_MAX, Process};
+use crate::process::{NAME_LEN_MAX, Process, TAG_BASE};
 
 /// The size of the buffers for directory entries and for environments, in bytes.
 const BUFFER_LEN: usize = 8_192;
@@ -73,6 +75,18 @@ pub fn signal_process(process: &Process, signal: c_int) -> io::Result<()> {
     }
 }
 
+/// Gives a process a number below 2<sup>62</sup>, which its future descendants inherit and every user can read. The
+/// tag 0 removes it.
+///
+/// The tag is stored in the soft `RLIMIT_RSS`, which Linux does not enforce. Nothing happens if the process has a real
+/// limit there, or if this user may not change its limits.
+pub fn set_tag(pid: pid_t, tag: u64) {
+    if find_process(pid).is_some_and(|process| process.rss_limit >= TAG_BASE) {
+        let limit = Rlimit { current: (tag != 0).then_some(TAG_BASE | tag), maximum: None };
+        let _ = prlimit(Pid::from_raw(pid), Resource::Rss, limit);
+    }
+}
+
 /// Whether the environment that a process was started with contains `text`, which must have 1 to 4,096 bytes.
 /// Returns false if this user may not read the environment.
 pub fn environment_contains(pid: pid_t, text: &[u8]) -> bool {
@@ -119,6 +133,7 @@ fn parse_stat(pid: pid_t, stat: &[u8]) -> Option<Process> {
         session: field(6)?.parse().ok()?,
         is_zombie: field(20)?.parse::<u32>().ok()? <= 1 && has_main_thread_exited,
         started: field(22)?.parse().ok()?,
+        rss_limit: field(25)?.parse().ok()?,
         handled_signals: field(34)?.parse().ok()?,
     })
 }

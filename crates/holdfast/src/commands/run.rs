@@ -333,6 +333,7 @@ async fn supervise(
         Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => None,
         Err(error) => return Err(Failure::other(format!("cannot adopt orphans: {error}"))),
     };
+    let tag = descendants.as_ref().map(Descendants::command_tag);
     let state = JobState::new(descendants)
         .map_err(|error| Failure::other(format!("cannot allocate shared memory: {error}")))?;
     let terminal = Terminal::open();
@@ -343,7 +344,12 @@ async fn supervise(
         .inspect_err(|error| note(&format!("the command will keep running if holdfast is killed: {error}")))
         .ok();
     let registration = watchdog.as_ref().map(|watchdog| watchdog.registration(times));
-    let register = move || registration.iter().for_each(|registration| registration());
+    let register = move || {
+        if let Some(tag) = tag {
+            holdfast_os::set_tag(system::own_pid(), tag);
+        }
+        registration.iter().for_each(|registration| registration());
+    };
     let terminal = terminal.as_ref();
     match command::start(&args.command, guard, times.terminate_at, register, client, terminal, mask) {
         Ok(main) => {

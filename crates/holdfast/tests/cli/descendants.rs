@@ -148,11 +148,26 @@ async fn a_nested_lock_passes_on_one_signal_and_keeps_its_daemon() {
         "inner",
         "setsid -f @work daemon; until [ -s @daemon ]; do sleep 0.02; done; exec @work pid stubborn",
     );
-    let script = "$HOLDFAST lock inner --kill-after 10m -- sh @inner; true";
+    let script = "ln -s $HOLDFAST @renamed; @renamed lock inner --kill-after 10m -- sh @inner; true";
     jobs.terminate(jobs.lock(&["--kill-after", "2s"], script).spawn().unwrap()).await;
     jobs.assert_released_after_the_worker(script);
     assert_eq!(jobs.sigterms("pid"), 1);
     jobs.assert_untouched("daemon").await;
+}
+
+#[tokio::test]
+async fn another_program_named_holdfast_is_no_nested_lock() {
+    assert_stopped(&NO_KILL, "ln -s /bin/sh @holdfast; @holdfast -c 'setsid @work pid; true'; true").await;
+}
+
+#[tokio::test]
+async fn the_command_inherits_its_resource_limits_unchanged() {
+    for limit in ["", "ulimit -Sm 4000000;"] {
+        let jobs = Jobs::new().await;
+        let script =
+            format!("{limit} ulimit -a > @limits; $HOLDFAST lock db -- sh -c 'ulimit -a | cmp - @limits'");
+        assert_eq!(status(jobs.shell("sh", &script).spawn().unwrap()).await, 0, "{limit}");
+    }
 }
 
 #[tokio::test]

@@ -68,7 +68,14 @@ impl Descendants {
             (false, _, _) => OtherChildren::None,
         };
         let roles = Roles::new().ok()?;
+        holdfast_os::set_tag(supervisor.pid, tag(&supervisor, Role::Job));
         Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles })
+    }
+
+    /// The tag that the command must set before exec. This is the tag that this process started with, so that the
+    /// command's limits are unchanged.
+    pub(crate) fn command_tag(&self) -> u64 {
+        self.supervisor.tag()
     }
 
     /// Records that a child of this process is not part of the job.
@@ -133,7 +140,7 @@ impl Descendants {
             return if is_reparented { self.classify(&current, group, scan) } else { None };
         };
         // A nested `holdfast lock` adopts orphans too. Its own command never leaves its session.
-        let is_nested_orphan = parent.name == self.supervisor.name && process.session != parent.session;
+        let is_nested_orphan = parent.tag() == tag(&parent, Role::Job) && process.session != parent.session;
         match self.role(&parent, group, scan)? {
             Role::Job if is_nested_orphan => Some(self.role_of_orphan(process, scan)),
             role => Some(role),
@@ -159,6 +166,13 @@ impl Descendants {
             Scan::AfterFirstSignal => self.roles.of_session(orphan.session).unwrap_or(Role::Job),
         }
     }
+}
+
+/// The [tag](holdfast_os::set_tag) for the processes that have this role under this supervisor. Only a supervisor has
+/// a tag that is made from its own id and start time.
+fn tag(supervisor: &Process, role: Role) -> u64 {
+    let identity = supervisor.started * PID_LIMIT as u64 + u64::from(supervisor.pid.unsigned_abs());
+    (identity << ROLE_BITS.count_ones()) | role as u64
 }
 
 /// One shared word for each possible process id. The system only allocates the pages that are used.
