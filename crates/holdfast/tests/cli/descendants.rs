@@ -131,12 +131,13 @@ async fn a_daemon_and_its_later_descendants_survive_a_stop() {
     jobs.write(
         "daemon.sh",
         "@work daemon & until [ -e @pid.got ] || [ ! -e @work ]; do sleep 0.02; done
-        (@work orphan &); setsid @work session & wait",
+        (@work orphan &); setsid -f @work detached; setsid @work session & wait",
     );
-    let script = "trap 'until [ -s @orphan ] && [ -s @session ]; do sleep 0.02; done; exit' TERM
+    let script =
+        "trap 'until [ -s @orphan ] && [ -s @detached ] && [ -s @session ]; do sleep 0.02; done; exit' TERM
         setsid -f sh @daemon.sh; until [ -s @daemon ]; do sleep 0.02; done; @work pid & wait";
     jobs.terminate(jobs.lock(&NO_KILL, script).spawn().unwrap()).await;
-    for name in ["daemon", "orphan", "session"] {
+    for name in ["daemon", "orphan", "detached", "session"] {
         jobs.assert_untouched(name).await;
     }
 }

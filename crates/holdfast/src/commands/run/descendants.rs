@@ -117,7 +117,7 @@ impl Descendants {
         }
         let role = match self.roles.get(process) {
             Some(role) => role,
-            None => self.roles.assign(process, self.classify(process, group, scan)?, scan),
+            None => self.assign_role(process, group, scan)?,
         };
         if process.session != self.supervisor.session {
             self.roles.add_to_session(process.session, role);
@@ -125,9 +125,21 @@ impl Descendants {
         Some(role)
     }
 
+    fn assign_role(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
+        let role = self.roles.assign(process, self.classify(process, group, scan)?, scan);
+        if role == Role::Daemon {
+            // Its next child may start a session and lose its parent between two scans.
+            holdfast_os::set_tag(process.pid, tag(&self.supervisor, Role::Daemon));
+        }
+        Some(role)
+    }
+
     fn classify(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
         if group.is_some_and(|group| process.group == group || process.pid == group) {
             return Some(Role::Job);
+        }
+        if process.tag() == tag(&self.supervisor, Role::Daemon) {
+            return Some(Role::Daemon);
         }
         if self.is_adopted(process) {
             return self.is_from_command(process).then(|| self.role_of_orphan(process, scan));
