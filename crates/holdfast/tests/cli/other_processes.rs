@@ -3,8 +3,9 @@
 use crate::jobs::{Jobs, require_root};
 use crate::processes::status;
 
-/// Starts the worker `pid` as an orphan in another group, and then has `holdfast lock` stop the job.
-const JOB: &str = "(timeout 1h @work pid &); echo > @started
+/// Starts the worker `pid` as an orphan in another group with an empty environment, and then has `holdfast lock` stop
+/// the job.
+const JOB: &str = "(env -i timeout 1h @work pid &); echo > @started
     until [ -s @pid ] && [ -s @stranger ]; do sleep 0.02; done; kill $PPID; sleep 300";
 
 #[tokio::test]
@@ -17,6 +18,17 @@ async fn children_inherited_through_exec_and_their_orphans_are_left_alone() {
     assert_eq!(status(jobs.shell("sh", script).spawn().unwrap()).await, 143);
     jobs.assert_released_after_the_worker(script);
     jobs.assert_untouched("inherited").await;
+    jobs.assert_untouched("stranger").await;
+}
+
+/// A real `ulimit -m` leaves no room for a tag.
+#[tokio::test]
+async fn an_orphan_without_a_tag_is_recognised_by_its_environment() {
+    let jobs = Jobs::new().await;
+    jobs.write("job", &JOB.replace("env -i ", ""));
+    let script = "ulimit -m 4000000; @work stranger & exec $HOLDFAST lock db --kill-after 10m -- sh @job";
+    assert_eq!(status(jobs.shell("sh", script).spawn().unwrap()).await, 143);
+    jobs.assert_released_after_the_worker(script);
     jobs.assert_untouched("stranger").await;
 }
 

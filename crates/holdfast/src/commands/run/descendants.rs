@@ -72,10 +72,13 @@ impl Descendants {
         Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles })
     }
 
-    /// The tag that the command must set before exec. This is the tag that this process started with, so that the
-    /// command's limits are unchanged.
+    /// The tag that the command must set before exec. Unless its orphans must be told from others, this is the tag that
+    /// this process started with, so that the command's limits are unchanged.
     pub(crate) fn command_tag(&self) -> u64 {
-        self.supervisor.tag()
+        match self.other_children {
+            OtherChildren::None => self.supervisor.tag(),
+            OtherChildren::InOtherSessions | OtherChildren::InAnySession => tag(&self.supervisor, Role::Job),
+        }
     }
 
     /// Records that a child of this process is not part of the job.
@@ -167,6 +170,7 @@ impl Descendants {
             OtherChildren::InAnySession => false,
         };
         is_certain
+            || child.tag() == tag(&self.supervisor, Role::Job)
             || self.roles.of_session(child.session).is_some()
             || holdfast_os::environment_contains(child.pid, &self.marker)
     }
