@@ -115,6 +115,20 @@ async fn the_commands_of_a_trap_handler_run_to_their_end() {
 }
 
 #[tokio::test]
+async fn a_step_that_starts_before_its_parent_is_signalled_gets_sigterm() {
+    let jobs = Jobs::new().await;
+    jobs.write(
+        "steps",
+        "echo > @ready; until [ -e @stopping ] || [ ! -e @work ]; do sleep 0.02; done; @work pid; true",
+    );
+    let script = "trap 'echo > @stopping; until [ -s @pid ]; do sleep 0.02; done; exit' TERM
+        setsid sh @steps & until [ -e @ready ]; do sleep 0.02; done; kill $PPID; wait";
+    status(jobs.lock(&NO_KILL, script).spawn().unwrap()).await;
+    jobs.assert_released_after_the_worker(script);
+    assert_eq!(jobs.sigterms("pid"), 1);
+}
+
+#[tokio::test]
 async fn a_job_that_keeps_starting_sessions_is_killed_completely() {
     let jobs = Jobs::new().await;
     jobs.write("spawn", "trap '' TERM; echo $$ > @pid; while [ -e @work ]; do setsid sleep 20 & echo $! >> @all; sleep 0.01; done");

@@ -42,7 +42,7 @@ enum Role {
 pub(crate) enum Scan {
     /// An orphan in another session is a daemon.
     BeforeFirstSignal,
-    /// A new process may belong to a `trap` handler, so it gets no SIGTERM.
+    /// A new process gets no SIGTERM if it may belong to a `trap` handler.
     AfterFirstSignal,
 }
 
@@ -84,7 +84,7 @@ impl Descendants {
     /// Records that a child of this process is not part of the job.
     pub(crate) fn exclude(&self, pid: Pid) {
         if let Some(process) = holdfast_os::find_process(pid) {
-            self.roles.assign(&process, Role::Unrelated, Scan::BeforeFirstSignal);
+            self.roles.assign(&process, Role::Unrelated, false);
         }
     }
 
@@ -107,8 +107,13 @@ impl Descendants {
         process.parent == self.supervisor.pid
     }
 
+    /// Whether a process needs no more graceful signals.
+    pub(crate) fn is_signalled(&self, process: &Process) -> bool {
+        self.roles.is_signalled(process)
+    }
+
     /// Records that a process needs no more graceful signals. Returns true only for the first caller, and never for a
-    /// process that started after the first signal.
+    /// process that a `trap` handler may have started.
     pub(crate) fn mark_signalled(&self, process: &Process) -> bool {
         self.roles.mark_signalled(process)
     }
@@ -129,7 +134,9 @@ impl Descendants {
     }
 
     fn assign_role(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
-        let role = self.roles.assign(process, self.classify(process, group, scan)?, scan);
+        let role = self.classify(process, group, scan)?;
+        let is_signalled = scan == Scan::AfterFirstSignal && self.may_be_cleanup(process, group);
+        let role = self.roles.assign(process, role, is_signalled);
         if role == Role::Daemon {
             // Its next child may start a session and lose its parent between two scans.
             holdfast_os::set_tag(process.pid, tag(&self.supervisor, Role::Daemon));
@@ -160,6 +167,20 @@ impl Descendants {
             Role::Job if is_nested_orphan => Some(self.role_of_orphan(process, scan)),
             role => Some(role),
         }
+    }
+
+    /// Whether a `trap` handler may have started a process that is new since the first signal. That is not the case if
+    /// its parent is outside the group, and our signal has not reached that branch of the tree yet.
+    fn may_be_cleanup(&self, process: &Process, group: Option<Pid>) -> bool {
+        let parent_outside_group = |child: &Process| {
+            holdfast_os::find_process(child.parent).filter(|parent| {
+                !self.is_adopted(child) && parent.started <= child.started && Some(parent.group) != group
+            })
+        };
+        let Some(parent) = parent_outside_group(process) else { return true };
+        // A parent with a handler may have had the signal from a wrapper such as `su`.
+        parent.handles(libc::SIGTERM)
+            || std::iter::successors(Some(parent), parent_outside_group).any(|it| self.is_signalled(&it))
     }
 
     /// Whether a child of the supervisor is known to descend from the command.
@@ -220,8 +241,8 @@ impl Roles {
     }
 
     /// Returns the role that the process has afterwards, which differs if the other process has assigned one first.
-    fn assign(self, process: &Process, role: Role, scan: Scan) -> Role {
-        let signalled = if scan == Scan::AfterFirstSignal { SIGNALLED } else { 0 };
+    fn assign(self, process: &Process, role: Role, is_signalled: bool) -> Role {
+        let signalled = if is_signalled { SIGNALLED } else { 0 };
         let assigned = (process.started << STARTED_SHIFT) | signalled | role as u64;
         let update = |word: u64| match role_in(word, process) {
             Some(_) => None,
@@ -231,6 +252,11 @@ impl Roles {
         };
         let earlier = self.word(process.pid).and_then(|word| word.fetch_update(SeqCst, SeqCst, update).err());
         earlier.and_then(|word| role_in(word, process)).unwrap_or(role)
+    }
+
+    fn is_signalled(self, process: &Process) -> bool {
+        let word = self.word(process.pid).map_or(0, |word| word.load(SeqCst));
+        role_in(word, process).is_some() && word & SIGNALLED != 0
     }
 
     fn mark_signalled(self, process: &Process) -> bool {
@@ -271,21 +297,21 @@ mod tests {
     #[test]
     fn a_reused_id_inherits_neither_the_role_nor_the_session_of_the_earlier_process() {
         let (roles, earlier) = (Roles::new().unwrap(), holdfast_os::own_process().unwrap());
-        roles.assign(&earlier, Role::Job, Scan::BeforeFirstSignal);
+        roles.assign(&earlier, Role::Job, false);
         roles.add_to_session(earlier.pid, Role::Job);
         let mut later = earlier;
         later.started += 1;
         assert_eq!((roles.get(&earlier), roles.get(&later)), (Some(Role::Job), None));
         assert!(!roles.mark_signalled(&later));
-        roles.assign(&later, Role::Unrelated, Scan::AfterFirstSignal);
+        roles.assign(&later, Role::Unrelated, true);
         assert_eq!((roles.get(&later), roles.of_session(later.pid)), (Some(Role::Unrelated), None));
     }
 
     #[test]
     fn a_process_keeps_its_first_role_and_is_signalled_once() {
         let (roles, process) = (Roles::new().unwrap(), holdfast_os::own_process().unwrap());
-        roles.assign(&process, Role::Job, Scan::BeforeFirstSignal);
-        assert_eq!(roles.assign(&process, Role::Daemon, Scan::BeforeFirstSignal), Role::Job);
+        roles.assign(&process, Role::Job, false);
+        assert_eq!(roles.assign(&process, Role::Daemon, false), Role::Job);
         assert_eq!([(); 2].map(|()| roles.mark_signalled(&process)), [true, false]);
     }
 }

@@ -238,8 +238,16 @@ impl Job<'_> {
     /// Sends SIGTERM to each selected process, unless it has had a termination signal.
     fn terminate_each(self, is_selected: impl Fn(&Descendants, &Process) -> bool) {
         let Some(descendants) = &self.state.descendants else { return };
+        let mut is_first = true;
         self.for_each_running(|process| {
-            if is_selected(descendants, process) && descendants.mark_signalled(process) {
+            if !is_selected(descendants, process) || descendants.is_signalled(process) {
+                return;
+            }
+            // A child that is first seen after its parent's signal would be taken for the command of a `trap` handler.
+            if std::mem::take(&mut is_first) {
+                self.for_each(|_| ());
+            }
+            if descendants.mark_signalled(process) {
                 // A process that cannot be signalled is reported at the kill time.
                 let _ = holdfast_os::signal_process(process, libc::SIGTERM);
                 let _ = holdfast_os::signal_process(process, libc::SIGCONT);
