@@ -67,6 +67,17 @@ async fn a_termination_signal_ends_the_wait() {
 }
 
 #[tokio::test]
+async fn ctrl_z_does_not_freeze_the_background_processes() {
+    let jobs = Jobs::with_lease(3_000, None).await;
+    let child = jobs.lock(&["--ttl", "3s", "--kill-after", "10m"], &leaving("@work pid")).spawn().unwrap();
+    jobs.until_reaped().await;
+    signal(child.id().unwrap(), libc::SIGTSTP);
+    jobs.fake.until_seen("renew", jobs.fake.seen("renew").len() + 1).await;
+    std::fs::remove_file(jobs.notes.path("work")).unwrap();
+    assert_eq!(status(child).await, 0);
+}
+
+#[tokio::test]
 async fn the_maximum_hold_ends_the_wait_and_the_run_still_counts() {
     let jobs = Jobs::with_lease(60_000, Some(Duration::from_secs(6))).await;
     let options = ["--once", "1h", "--max-hold", "6s", "--kill-after", "10m"];

@@ -357,6 +357,8 @@ impl<'a> Supervision<'a> {
                 OnSigcont::Resume => self.resume(),
                 OnSigcont::Ignore => {}
             },
+            // This process only suspends itself with the command, so the others would be frozen until they are killed.
+            libc::SIGTSTP if self.status.is_some() => {}
             // Ctrl-Z also suspends the renewals, so it must reach more than the main process.
             libc::SIGTSTP => self.forward(number, |job| job.signal(Recipients::Group, number)),
             _ if !is_termination(number) || is_reload => {
