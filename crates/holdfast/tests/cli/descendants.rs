@@ -33,7 +33,7 @@ async fn a_worker_behind_a_wrapper_gets_sigterm_and_exits_before_the_release() {
         "echo pid | xargs timeout 1h @work",
         "flock @file timeout 1h @work pid",
         "make -f @Makefile",
-        "(timeout 1h @work pid &); sleep 300",
+        "(timeout 1h @work pid &); exec sleep 300",
     ];
     for jobs in join_all(scripts.map(|script| assert_stopped(&NO_KILL, script))).await {
         assert!(jobs.sigterms("pid") > 0);
@@ -198,7 +198,7 @@ async fn a_zombie_in_the_group_counts_as_gone() {
     let jobs = Jobs::new().await;
     // The parent becomes a daemon, and never reaps the child that it has left in the group.
     jobs.write("parent", "@work pid & exec setsid sh -c 'echo $$ > @daemon; exec sleep 30'");
-    let child = jobs.lock(&NO_KILL, "(sh @parent &); echo > @ready; sleep 300").spawn().unwrap();
+    let child = jobs.lock(&NO_KILL, "(sh @parent &); echo > @ready; exec sleep 300").spawn().unwrap();
     let daemon = jobs.notes.pid("daemon").await;
     until("the exec", || {
         std::fs::read(format!("/proc/{daemon}/comm")).ok().filter(|name| name == b"sleep\n")

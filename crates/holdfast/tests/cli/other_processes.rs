@@ -6,7 +6,7 @@ use crate::processes::status;
 /// Starts the worker `pid` as an orphan in another group with an empty environment, and then has `holdfast lock` stop
 /// the job.
 const JOB: &str = "(env -i timeout 1h @work pid &); echo > @started
-    until [ -s @pid ] && [ -s @stranger ]; do sleep 0.02; done; kill $PPID; sleep 300";
+    until [ -s @pid ] && [ -s @stranger ]; do sleep 0.02; done; kill $PPID; exec sleep 300";
 
 #[tokio::test]
 async fn children_inherited_through_exec_and_their_orphans_are_left_alone() {
