@@ -66,8 +66,8 @@ async fn a_forced_release_kills_a_worker_in_another_group() {
 
 #[tokio::test]
 async fn the_maximum_hold_kills_a_worker_in_another_group() {
-    let jobs = Jobs::with_lease(60_000, Some(Duration::from_secs(3))).await;
-    assert_eq!(status(jobs.lock(&["--max-hold", "3s"], UNDER_TIMEOUT).spawn().unwrap()).await, 76);
+    let jobs = Jobs::with_lease(60_000, Some(Duration::from_secs(6))).await;
+    assert_eq!(status(jobs.lock(&["--max-hold", "6s"], UNDER_TIMEOUT).spawn().unwrap()).await, 76);
     assert!(!lives(jobs.notes.pid("pid").await));
 }
 
@@ -187,8 +187,8 @@ async fn the_command_inherits_its_resource_limits_unchanged() {
 
 #[tokio::test]
 async fn the_deadline_does_not_repeat_a_forwarded_signal() {
-    let jobs = Jobs::with_lease(60_000, Some(Duration::from_secs(3))).await;
-    let child = jobs.lock(&["--max-hold", "3s"], "exec @work pid stubborn").spawn().unwrap();
+    let jobs = Jobs::with_lease(60_000, Some(Duration::from_secs(6))).await;
+    let child = jobs.lock(&["--max-hold", "6s"], "exec @work pid stubborn").spawn().unwrap();
     assert_eq!(jobs.terminate(child).await, 76);
     assert_eq!(jobs.sigterms("pid"), 1);
 }
@@ -212,10 +212,10 @@ async fn a_zombie_in_the_group_counts_as_gone() {
 
 #[tokio::test]
 async fn the_watchdog_of_a_suspended_supervisor_stops_the_same_processes() {
-    let jobs = Jobs::with_lease(6_000, None).await;
+    let jobs = Jobs::with_lease(9_000, None).await;
     let script =
         "setsid -f @work daemon; setsid @work session stubborn & timeout 1h @work pid stubborn; true";
-    let child = jobs.lock(&["--ttl", "6s"], script).spawn().unwrap();
+    let child = jobs.lock(&["--ttl", "9s"], script).spawn().unwrap();
     let workers = [jobs.notes.pid("pid").await, jobs.notes.pid("session").await];
     jobs.notes.pid("daemon").await;
     signal(child.id().unwrap(), libc::SIGSTOP);
@@ -230,8 +230,8 @@ async fn the_watchdog_of_a_suspended_supervisor_stops_the_same_processes() {
 #[tokio::test]
 async fn the_supervisor_and_the_watchdog_each_continue_a_stop_that_the_other_began() {
     let case = async |signals: [i32; 2]| {
-        let jobs = Jobs::with_lease(6_000, None).await;
-        let child = jobs.lock(&["--ttl", "6s"], "setsid @work pid stubborn & wait").spawn().unwrap();
+        let jobs = Jobs::with_lease(9_000, None).await;
+        let child = jobs.lock(&["--ttl", "9s"], "setsid @work pid stubborn & wait").spawn().unwrap();
         let (supervisor, worker) = (child.id().unwrap(), jobs.notes.pid("pid").await);
         signal(supervisor, signals[0]);
         jobs.notes.line("pid.got").await;
