@@ -6,6 +6,7 @@ mod host_names;
 mod leader_change;
 mod members;
 mod operator_mistakes;
+mod peer_proxies;
 mod poison;
 mod prefixes;
 mod quorum;

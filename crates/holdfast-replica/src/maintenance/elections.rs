@@ -141,8 +141,10 @@ impl<R: Runtime> Elections<R> {
             .is_ok_and(|now| (now.vote, now.touched) == (ballot.vote, ballot.touched))
     }
 
+    /// While the leader's own connection is open, a failed probe would only show that this node cannot connect.
     async fn is_alive(&self, leader: &PeerAddress) -> bool {
-        R::timeout(PROBE_TIMEOUT, self.reports.of(leader)).await.is_ok_and(|report| report.is_some())
+        self.reports.peer_stats.peer(leader.node).has_incoming_consensus()
+            || R::timeout(PROBE_TIMEOUT, self.reports.of(leader)).await.is_ok_and(|report| report.is_some())
     }
 
     /// The current leader, provided that this node has received a leader's message since it started.

@@ -42,6 +42,8 @@ enum End {
     Read(ReadError),
     #[error("{0}")]
     Write(io::Error),
+    #[error("the peer has stopped responding on this connection")]
+    Silent,
     #[error("the link was closed")]
     Closed,
     #[error("this node has joined a cluster and needs a new handshake")]
@@ -61,6 +63,7 @@ async fn run_connection(link: &Link, connection: Connection) -> End {
     tokio::select! {
         end = read_answers(link, reader) => end,
         end = write_requests(link, write) => end,
+        () = link.silence() => End::Silent,
         () = link.peering.identity.needs_new_handshake(ours.cluster, theirs.cluster) => End::JoinedCluster,
         refusal = certificate_invalid => End::Certificate(refusal),
     }
@@ -117,6 +120,12 @@ fn ended(link: &Link, end: &End) {
             link.peering.warn_throttled(format!("node {node}"), "frame", error)
         }
         End::Read(ReadError::Closed | ReadError::Io(_)) | End::Write(_) => link.peering.lost(node),
+        // Silence does not suggest that the peer has exited, so it is not reported as lost.
+        End::Silent => {
+            let text = "closed a connection that delivered no responses. If this repeats, check the peer's disk, \
+                and any proxy in front of its peer port";
+            link.peering.warn_throttled(format!("node {node}"), "no_response", text);
+        }
         End::Certificate(refusal) => link.peering.on_certificate_invalid(node, refusal),
         End::Closed | End::JoinedCluster => {}
     }

@@ -70,7 +70,8 @@ impl InboundConnection {
         let stats = peering.lane_stats(lane);
         stats.accepts.add(1);
         let counters = peering.stats().peer(theirs.node);
-        let connected = counters.connected();
+        let connected =
+            (counters.connected(), (lane == PeerLane::Consensus).then(|| counters.incoming_consensus()));
         let certificate_invalid = stream.certificate_invalid();
         let (read, write) = stream.into_split();
         let (answers, written) = unbounded_channel();

@@ -29,6 +29,9 @@ pub const LOOKUP_TIMEOUT: Duration = Duration::from_secs(25);
 /// The maximum number of host names whose addresses are remembered.
 pub const HOST_NAMES_MAX: usize = 256;
 
+/// A connection is closed if it delivers no response for this long after a request, unless a call has a longer timeout.
+pub const SILENCE_MAX: Duration = Duration::from_secs(5);
+
 /// Shortest pause after a failed connect.
 pub const BACKOFF_MIN: Duration = Duration::from_millis(20);
 

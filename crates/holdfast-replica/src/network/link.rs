@@ -1,17 +1,20 @@
 //! Tracks the queued and in-flight requests to one peer on one lane.
 //!
 //! One mutex guards both sets, so a failed call can always report whether its request may have been sent.
+//!
+//! The link also notices a connection that has gone silent. TCP cannot, if a proxy acknowledges the data and drops it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::sync::{Notify, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::backoff;
 use super::frame::{self, Frame, FrameRole};
-use super::limits::{BATCH_BYTES, QUEUE_BYTES_MAX, QUEUE_LEN_MAX, body_len_max};
+use super::limits::{BATCH_BYTES, QUEUE_BYTES_MAX, QUEUE_LEN_MAX, SILENCE_MAX, body_len_max};
 use super::peering::Peering;
 use super::stats::PeerCounters;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane};
@@ -33,6 +36,8 @@ struct Inner {
     failures: u32,
     /// Whether the current connection has delivered a response.
     was_useful: bool,
+    /// When the current connection sent the first request since its last response.
+    silent_since: Option<Instant>,
     next_id: u64,
     queue: VecDeque<Frame>,
     queued_bytes: usize,
@@ -58,6 +63,7 @@ struct InFlightCall {
     /// Whether any byte of the request may have been handed to the socket.
     is_sent: bool,
     since: Instant,
+    timeout: Duration,
 }
 
 impl Link {
@@ -66,6 +72,7 @@ impl Link {
             phase: Phase::Open,
             failures: 0,
             was_useful: false,
+            silent_since: None,
             next_id: 0,
             queue: VecDeque::new(),
             queued_bytes: 0,
@@ -75,13 +82,18 @@ impl Link {
         Self { to, lane, peering, counters, inner: Mutex::new(inner), wake: Notify::new() }
     }
 
-    pub(super) fn enqueue(self: &Arc<Self>, kind: CallKind, body: Bytes) -> Result<PendingCall, CallError> {
+    pub(super) fn enqueue(
+        self: &Arc<Self>,
+        kind: CallKind,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<PendingCall, CallError> {
         let len_max = body_len_max(self.lane);
         if body.len() > len_max {
             let text = format!("a body of {} bytes is over the limit of {len_max}", body.len());
             return Err(CallError::NotSent(text));
         }
-        let (id, answer) = self.inner().enqueue(kind, body)?;
+        let (id, answer) = self.inner().enqueue(kind, body, timeout)?;
         self.wake.notify_one();
         Ok(PendingCall { link: self.clone(), id, answer })
     }
@@ -115,11 +127,24 @@ impl Link {
         frames
     }
 
+    /// Resolves when the current connection has been silent for too long.
+    pub(super) async fn silence(&self) {
+        loop {
+            let left = self.inner().silence_left();
+            if left.is_zero() {
+                return;
+            }
+            // A response can end this silence, and the next one may have a shorter limit.
+            sleep(left.min(SILENCE_MAX)).await;
+        }
+    }
+
     /// Passes a response to its caller, or drops it if the caller has stopped waiting.
     pub(super) fn deliver(&self, id: u64, answer: Result<Bytes, CallError>) {
         let call = {
             let mut inner = self.inner();
             inner.was_useful = true;
+            inner.silent_since = None;
             inner.calls.remove(&id)
         };
         if self.lane == PeerLane::Forward {
@@ -137,6 +162,7 @@ impl Link {
     pub(super) fn connection_failed(&self, reason: &str) {
         let mut inner = self.inner();
         inner.fail_calls(reason);
+        inner.silent_since = None;
         if std::mem::take(&mut inner.was_useful) {
             inner.failures = 0;
             return;
@@ -168,7 +194,12 @@ impl Link {
 }
 
 impl Inner {
-    fn enqueue(&mut self, kind: CallKind, body: Bytes) -> Result<(u64, Answer), CallError> {
+    fn enqueue(
+        &mut self,
+        kind: CallKind,
+        body: Bytes,
+        timeout: Duration,
+    ) -> Result<(u64, Answer), CallError> {
         match &self.phase {
             Phase::Open => {}
             Phase::Closed { reason } => return Err(CallError::NotSent(reason.clone())),
@@ -185,7 +216,7 @@ impl Inner {
         self.queued_bytes += body.len();
         self.queue.push_back(Frame { id, kind: kind as u8, role: FrameRole::Request, body });
         let (waiter, answer) = oneshot::channel();
-        self.calls.insert(id, InFlightCall { waiter, is_sent: false, since: Instant::now() });
+        self.calls.insert(id, InFlightCall { waiter, is_sent: false, since: Instant::now(), timeout });
         Ok((id, answer))
     }
 
@@ -195,12 +226,22 @@ impl Inner {
             self.queued_bytes -= frame.body.len();
             let Some(call) = self.calls.get_mut(&frame.id) else { continue };
             call.is_sent = true;
+            self.silent_since.get_or_insert_with(Instant::now);
             if call.waiter.is_closed() {
                 self.calls.remove(&frame.id);
             }
             return Some(frame);
         }
         None
+    }
+
+    /// How much longer the connection may stay silent.
+    ///
+    /// Calls from before the silence count too: on a slow link, later requests queue behind a large one.
+    fn silence_left(&self) -> Duration {
+        let Some(since) = self.silent_since else { return SILENCE_MAX };
+        let timeouts = self.calls.values().filter(|call| call.is_sent).map(|call| call.timeout);
+        timeouts.fold(SILENCE_MAX, Duration::max).saturating_sub(since.elapsed())
     }
 
     fn fail_calls(&mut self, reason: &str) {

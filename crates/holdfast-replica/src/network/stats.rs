@@ -62,6 +62,7 @@ impl LaneStats {
 #[derive(Debug, Default)]
 pub struct PeerCounters {
     connections: AtomicU64,
+    incoming_consensus: AtomicU64,
     /// Connections that this node has opened to the peer and that were accepted.
     pub connects: Counter,
     /// Failed outgoing connections.
@@ -80,12 +81,28 @@ impl PeerCounters {
 
     /// Counts a connection as open until the returned guard is dropped.
     pub(super) fn connected(&self) -> Connected<'_> {
-        self.connections.fetch_add(1, Ordering::Relaxed);
-        Connected(&self.connections)
+        Connected::new(&self.connections)
+    }
+
+    /// Whether the connection is open on which the peer sends its heartbeats when it leads.
+    pub(crate) fn has_incoming_consensus(&self) -> bool {
+        self.incoming_consensus.load(Ordering::Relaxed) > 0
+    }
+
+    /// Counts that connection as open until the returned guard is dropped.
+    pub(super) fn incoming_consensus(&self) -> Connected<'_> {
+        Connected::new(&self.incoming_consensus)
     }
 }
 
 pub(super) struct Connected<'a>(&'a AtomicU64);
+
+impl<'a> Connected<'a> {
+    fn new(count: &'a AtomicU64) -> Self {
+        count.fetch_add(1, Ordering::Relaxed);
+        Self(count)
+    }
+}
 
 impl Drop for Connected<'_> {
     fn drop(&mut self) {

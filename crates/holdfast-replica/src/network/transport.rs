@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::driver::drive;
-use super::link::{Link, PendingCall};
+use super::link::Link;
 use super::peering::Peering;
 use super::resolver::LookupError;
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Transport};
@@ -56,16 +56,6 @@ impl TcpTransport {
         drivers.shutdown().await;
     }
 
-    fn enqueue(
-        &self,
-        to: &PeerAddress,
-        lane: PeerLane,
-        kind: CallKind,
-        body: Bytes,
-    ) -> Result<PendingCall, CallError> {
-        self.link(to, lane)?.enqueue(kind, body)
-    }
-
     /// Returns the link to the peer, replacing it if the peer's address has changed.
     fn link(&self, to: &PeerAddress, lane: PeerLane) -> Result<Arc<Link>, CallError> {
         let mut links = self.links.lock().expect("no holder panics");
@@ -97,7 +87,7 @@ impl Transport for TcpTransport {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let deadline = Instant::now() + timeout;
-        let pending = self.enqueue(to, lane, kind, body);
+        let pending = self.link(to, lane).and_then(|link| link.enqueue(kind, body, timeout));
         let stats = self.peering.stats();
         async move {
             let answer = match pending {

@@ -13,6 +13,7 @@ mod frames;
 mod garbage;
 mod lanes;
 mod refusals;
+mod silence;
 mod support;
 mod tls;
 mod versions;
