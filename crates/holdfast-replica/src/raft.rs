@@ -6,6 +6,7 @@ pub(crate) mod config;
 pub(crate) mod consensus;
 pub(crate) mod flushes;
 pub(crate) mod founding;
+mod heartbeat_acks;
 pub(crate) mod joint_consensus;
 pub(crate) mod leader_faults;
 pub(crate) mod leadership;

@@ -7,13 +7,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast_core::Metadata;
 use holdfast_replica::leader::Joiner;
-use holdfast_replica::requests::Attempt;
+use holdfast_replica::requests::{Attempt, Consistency, WaitOutcome};
 
 use super::executor::{self, MS};
+use super::faults::{Fault, Target};
 use super::history::name;
 use super::network::SlowLink;
 use super::plan::Tuning;
-use super::scenario::{NO_SNAPSHOTS, Scenario, attempt_of, key};
+use super::scenario::{NO_SNAPSHOTS, PendingReply, Scenario, attempt_of, key};
 
 /// Sites that are this many milliseconds apart, each way.
 fn sites(distances: [((u64, u64), u64); 3]) -> Scenario {
@@ -53,6 +54,104 @@ fn nodes_that_are_thirty_milliseconds_apart_serve_with_the_usual_timeouts() {
 #[test]
 fn sites_on_two_continents_serve_with_the_usual_timeouts() {
     serves(sites([((1, 2), 3), ((1, 3), 75), ((2, 3), 75)]));
+}
+
+/// Nodes at the longest distance that the configuration reference allows for the default timeouts.
+fn distant_sites(nodes: u64) -> Scenario {
+    let mut scenario = Scenario::new(nodes, NO_SNAPSHOTS);
+    let pairs = (1..=nodes).flat_map(|high| (1..high).map(move |low| (low, high)));
+    scenario.world.network.with(|links| {
+        links.distances = pairs.map(|pair| (pair, Duration::from_millis(150))).collect();
+    });
+    scenario.run_ms(3_000);
+    scenario
+}
+
+fn assert_stays_ready(scenario: &mut Scenario, mut each_100_ms: impl FnMut(&Scenario, u64)) {
+    let term = scenario.replica(1).status().term;
+    for step in 0..400 {
+        if step % 5 == 0 {
+            each_100_ms(scenario, step / 5);
+        }
+        scenario.run_ms(20);
+        for node in 1..=scenario.world.nodes {
+            let status = scenario.replica(node).status();
+            assert_eq!((status.term, status.not_ready), (term, None), "node {node}, step {step}");
+        }
+    }
+}
+
+#[test]
+fn idle_distant_sites_keep_their_leader_and_stay_ready() {
+    let mut scenario = distant_sites(3);
+    assert_stays_ready(&mut scenario, |_, _| {});
+    serves(scenario);
+}
+
+#[test]
+fn busy_distant_sites_keep_their_leader_and_grant_every_request() {
+    let mut scenario = distant_sites(3);
+    let mut replies = Vec::new();
+    assert_stays_ready(&mut scenario, |scenario, request| {
+        let attempt = Attempt { lock: name(request), ..attempt_of(u8::try_from(request).unwrap(), 5_000, 0) };
+        replies.push(scenario.call(1 + request % 3, |replica| async move {
+            replica.acquire(attempt).await.map(|(outcome, delivery)| {
+                delivery.delivered();
+                matches!(outcome, WaitOutcome::Granted(_))
+            })
+        }));
+    });
+    scenario.run_until("all have a response", |_| replies.iter().all(|reply| reply.at().is_some()));
+    let failed: Vec<_> =
+        replies.iter().filter_map(PendingReply::now).enumerate().filter(|(_, it)| *it != Ok(true)).collect();
+    assert_eq!(failed, []);
+    assert_eq!(scenario.end(), []);
+}
+
+#[test]
+fn idle_distant_sites_serve_linearizable_reads() {
+    for nodes in [3, 5] {
+        let mut scenario = distant_sites(nodes);
+        let mut replies = Vec::new();
+        assert_stays_ready(&mut scenario, |scenario, read| {
+            replies.push(scenario.call(1 + read % nodes, |replica| async move {
+                replica.read(Consistency::Linearizable, |_, _| ()).await
+            }));
+        });
+        scenario.run_until("all have a response", |_| replies.iter().all(|reply| reply.at().is_some()));
+        let failed: Vec<_> = replies.iter().filter_map(PendingReply::now).filter(Result::is_err).collect();
+        assert_eq!(failed, [], "{nodes} nodes");
+        assert_eq!(scenario.end(), []);
+    }
+}
+
+#[test]
+fn distant_sites_pass_a_lock_to_a_waiter_and_transfer_leadership() {
+    let mut scenario = distant_sites(3);
+    let (leader, follower) = (scenario.leader(), scenario.followers()[0]);
+    scenario.hold(leader, 1, 2_000);
+    let waiter = scenario.acquire(follower, 2, 30_000, 4_000);
+    scenario.run_until("the wait ends", |_| waiter.at().is_some());
+    assert!(matches!(waiter.now(), Some(Ok(WaitOutcome::Granted(_)))), "{:?}", waiter.now());
+    let transferred = scenario.ask(leader, |replica| async move { replica.transfer(Some(follower)).await });
+    assert_eq!(transferred, Ok(follower));
+    assert_eq!(scenario.end(), []);
+}
+
+#[test]
+fn distant_sites_replace_a_silent_leader_without_a_split_vote() {
+    let mut scenario = distant_sites(3);
+    scenario.run_ms(9_000); // The followers measure their distance every 10 s.
+    let (old, begun) = (scenario.leader(), executor::now());
+    let term = scenario.replica(old).status().term;
+    scenario.inject(Fault::Crash { who: Target::Leader, power: true, back_ms: 100_000 });
+    scenario.run_until("another leads", |scenario| scenario.world.leader().is_some_and(|new| new != old));
+    let took_ms = (executor::now() - begun) / MS;
+    println!("no leader for {took_ms} ms");
+    assert!(took_ms < 2_000);
+    scenario.run_ms(3_000);
+    assert_eq!(scenario.replica(scenario.leader()).status().term, term + 1);
+    assert_eq!(scenario.end(), []);
 }
 
 #[test]

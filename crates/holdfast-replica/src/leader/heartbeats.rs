@@ -1,4 +1,4 @@
-//! Sends heartbeats. openraft's own timer has one setting for their interval and their timeout, which must be longer.
+//! Sends heartbeats. openraft's own timer is disabled, because it also drives elections.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -115,7 +115,8 @@ impl<R: Runtime> LeaderTransfer<R> {
     async fn check_speed(&self, candidate: NodeId) -> Result<(), Unfit> {
         let mut metrics = self.consensus.raft.metrics();
         let last = metrics.borrow_watched().last_log_index;
-        let timeout = self.consensus.leadership.election_timeout();
+        let timeout =
+            self.consensus.leadership.election_timeout() + self.reports.contacts.round_trip(candidate);
         let deadline = R::Instant::now() + timeout;
         self.proposals.tick();
         loop {

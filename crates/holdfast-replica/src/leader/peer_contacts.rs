@@ -1,4 +1,4 @@
-//! Tracks which peers exchange status reports with this node in both directions.
+//! Tracks which peers exchange status reports with this node in both directions, and how far away they are.
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -22,15 +22,25 @@ pub(crate) enum Direction {
 pub(crate) struct PeerContacts<R: Runtime> {
     started: R::Instant,
     last: Mutex<BTreeMap<(NodeId, Direction), R::Instant>>,
+    round_trips: Mutex<BTreeMap<NodeId, Duration>>,
 }
 
 impl<R: Runtime> PeerContacts<R> {
     pub(crate) fn new() -> Self {
-        Self { started: R::Instant::now(), last: Mutex::default() }
+        Self { started: R::Instant::now(), last: Mutex::default(), round_trips: Mutex::default() }
     }
 
     pub(crate) fn note(&self, peer: NodeId, direction: Direction) {
         self.last.lock().expect("no holder panics").insert((peer, direction), R::Instant::now());
+    }
+
+    pub(crate) fn note_round_trip(&self, peer: NodeId, round_trip: Duration) {
+        self.round_trips.lock().expect("no holder panics").insert(peer, round_trip);
+    }
+
+    /// How long the last successful status request to `peer` took. Zero before the first one.
+    pub(crate) fn round_trip(&self, peer: NodeId) -> Duration {
+        self.round_trips.lock().expect("no holder panics").get(&peer).copied().unwrap_or_default()
     }
 
     /// Whether at least one direction has been silent for too long.

@@ -40,7 +40,7 @@ use crate::runtime::watch::Watched;
 
 /// Time for all followers to notice that the leader's connections have closed.
 const HEAD_START: Duration = Duration::from_millis(3);
-/// The delay between two candidates, long enough for one election.
+/// The minimum delay between two candidates, long enough for one election on a local network.
 const STAGGER: Duration = Duration::from_millis(50);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// Pre-vote attempts in a row.
@@ -54,6 +54,8 @@ struct Followed<R: Runtime> {
     vote: VoteOf<R>,
     /// The number of voters that campaign before this node.
     rank: u32,
+    /// How long this node lets those voters campaign first.
+    delay: Duration,
 }
 
 /// Starts an election as soon as the leader appears to be down.
@@ -169,12 +171,19 @@ impl<R: Runtime> Elections<R> {
             leader: PeerAddress { node: leader, addr },
             vote: metrics.vote,
             rank: u32::try_from(rank).unwrap_or(u32::MAX),
+            delay: voters[..rank].iter().map(|voter| self.stagger_after(*voter)).sum(),
         })
+    }
+
+    /// A voter becomes a candidate one round trip after it starts. This node's pre-vote request, which travels for half
+    /// a round trip, must not reach it earlier, or the vote would be split.
+    fn stagger_after(&self, voter: NodeId) -> Duration {
+        STAGGER.max(self.reports.contacts.round_trip(voter) * 3 / 4)
     }
 
     /// Requests pre-votes until the vote changes or the leader is heard again.
     async fn campaign(&self, followed: Followed<R>, ballot: &Ballot<R>) {
-        let Followed { leader, vote, rank } = followed;
+        let Followed { leader, vote, rank, delay } = followed;
         let outdated_candidates = self.outdated_candidates.watch();
         // If this process was paused, heartbeats may be waiting in its sockets.
         R::sleep(HEAD_START).await;
@@ -188,7 +197,7 @@ impl<R: Runtime> Elections<R> {
             outdated_candidates.changed().await;
             R::sleep(HEAD_START * rank).await;
         };
-        R::select2(is_better_candidate, R::sleep(HEAD_START + STAGGER * rank)).await;
+        R::select2(is_better_candidate, R::sleep(HEAD_START + delay)).await;
         for _ in 0..ATTEMPTS {
             if !self.is_unchanged(ballot).await {
                 return;

@@ -21,12 +21,8 @@ use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::{Dispatcher, Effect};
 use crate::propose::error::Unanswered;
 use crate::propose::queue::{NOT_IN_TIME, Pending, Reply, set_sent_to, within_deadlines};
-use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::metrics::ForwardOutcome;
-
-/// How often a forwarding node checks for a new leader.
-const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// Limits the multi-lock outcomes in one reply, so that it fits into a frame.
 const LONG_ANSWERS_BYTES_MAX: usize = 2 << 20;
@@ -44,7 +40,7 @@ impl<R: Runtime> Dispatcher<R> {
         let body = messages::encode(&call);
         let answer = self.transport.call(&leader, PeerLane::Forward, CallKind::Propose, body, timeout);
         let answer = async {
-            match R::select2(answer, self.leader_has_changed(&leader)).await {
+            match R::select2(answer, self.leadership.changes_from(&leader)).await {
                 Select2::First(answer) => answer,
                 Select2::Second(()) => Err(CallError::NoAnswer("the leader has changed".into())),
             }
@@ -60,18 +56,6 @@ impl<R: Runtime> Dispatcher<R> {
             Err(CallError::NoAnswer(_)) => {
                 self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
                 self.retry_after_pause(batch, Effect::Possible).await;
-            }
-        }
-    }
-
-    /// Resolves when this node learns of a leader other than `asked`.
-    async fn leader_has_changed(&self, asked: &PeerAddress) {
-        loop {
-            R::sleep(POLL_EVERY).await;
-            match self.leadership.leader() {
-                Leader::Other(leader) if leader == *asked => {}
-                Leader::Nobody(_) => {} // The reply may still arrive.
-                Leader::Other(_) | Leader::Me(_) => return,
             }
         }
     }

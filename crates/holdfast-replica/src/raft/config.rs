@@ -14,7 +14,8 @@ pub(crate) fn config(timing: Timing) -> Result<Arc<Config>, String> {
     let vote_timeout_ms = timing.election_max_ms.max(VOTE_TIMEOUT_MS);
     let config = Config {
         cluster_name: "holdfast".into(),
-        // `leader::heartbeats` triggers heartbeats. openraft uses this only as their timeout.
+        // `leader::heartbeats` triggers heartbeats. openraft uses this only to log slow ones, and as the time that a
+        // removed leader allows for its transfer.
         heartbeat_interval: timing.election_min_ms * 4 / 5,
         // `maintenance::elections` starts elections, and `raft::voting` ends leases. These two cannot change while the
         // node runs, so they are only the limits of a vote request and of a lease.

@@ -10,6 +10,7 @@ use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::raft::founding::FOUNDER;
+use crate::raft::heartbeat_acks::HeartbeatAcks;
 use crate::raft::leader_faults::{LeaderFaults, LeaderTerm};
 use crate::raft::leading::Leading;
 use crate::raft::listener::Progress;
@@ -19,6 +20,9 @@ use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::settings::Timing;
 use crate::runtime::watch::{Watch, Watched};
+
+/// How often a node that waits for the leader's response checks for a new leader.
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// This node's view of the current leader.
 pub(crate) enum Leader<R: Runtime> {
@@ -50,6 +54,7 @@ pub(crate) struct Leadership<R: Runtime> {
     leader_time: Mutex<(u64, ClusterTime)>,
     wall_clock: fn() -> u64,
     pub(crate) faults: LeaderFaults<R>,
+    pub(super) heartbeat_acks: HeartbeatAcks<R>,
     /// The newest leader that has sent this node an append, even if Raft rejected the append.
     pub(crate) last_sender: Watched<Option<LeaderTerm>>,
 }
@@ -74,6 +79,7 @@ impl<R: Runtime> Leadership<R> {
             leader_time: Mutex::default(),
             wall_clock,
             faults: LeaderFaults::new(),
+            heartbeat_acks: HeartbeatAcks::new(),
             last_sender: Watched::new(None),
         }
     }
@@ -85,6 +91,10 @@ impl<R: Runtime> Leadership<R> {
     /// Extends a timeout that includes an fsync while this node's disk is slow.
     pub(crate) fn stretch(&self, usual: Duration) -> Duration {
         self.metrics.fsyncs.stretch(usual)
+    }
+
+    pub(crate) fn heartbeat_interval(&self) -> Duration {
+        Duration::from_millis(self.timing.heartbeat_ms)
     }
 
     /// How long a leader may be silent before this node campaigns.
@@ -107,6 +117,13 @@ impl<R: Runtime> Leadership<R> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         metrics.current_term == term && metrics.current_leader.is_some_and(|leader| leader != self.node)
+    }
+
+    /// Whether this node is the leader of `term`, with or without a quorum.
+    pub(crate) fn leads_in(&self, term: u64) -> bool {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.current_term == term && metrics.state.is_leader()
     }
 
     pub(crate) fn note_sender(&self, leader: LeaderTerm) {
@@ -205,6 +222,18 @@ impl<R: Runtime> Leadership<R> {
         }
     }
 
+    /// Resolves when this node learns of a leader other than `asked`.
+    pub(crate) async fn changes_from(&self, asked: &PeerAddress) {
+        loop {
+            R::sleep(POLL_EVERY).await;
+            match self.leader() {
+                Leader::Other(leader) if leader == *asked => {}
+                Leader::Nobody(_) => {} // The reply may still arrive.
+                Leader::Other(_) | Leader::Me(_) => return,
+            }
+        }
+    }
+
     /// A member's peer address, according to this node's membership.
     pub(crate) fn address_of(&self, node: NodeId) -> Option<PeerAddress> {
         let metrics = self.raft.metrics();
@@ -230,6 +259,16 @@ impl<R: Runtime> Leadership<R> {
         if_planted!(OldLeaderReadsStale, return true);
         self.is_fresh(metrics.last_quorum_acked.as_ref().map(|at| **at))
             || metrics.membership_config.voter_ids().count() == 1
+            || self.is_fresh(self.last_quorum_ack(metrics))
+    }
+
+    /// Leader only: the send time of the newest append or repeated heartbeat that a quorum has acknowledged.
+    fn last_quorum_ack(&self, metrics: &RaftMetrics<Types<R>>) -> Option<R::Instant> {
+        let known_to_raft = **metrics.last_quorum_acked.as_ref()?;
+        let leader = LeaderTerm { node: self.node, term: metrics.current_term };
+        self.heartbeat_acks
+            .last_quorum(leader, metrics.membership_config.membership())
+            .max(Some(known_to_raft))
     }
 
     /// How long ago this node last knew of a leader with a majority, itself included; `None` if it never has.
@@ -253,11 +292,11 @@ impl<R: Runtime> Leadership<R> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
         let is_alone = metrics.membership_config.voter_ids().count() == 1;
-        if is_alone { Some(R::Instant::now()) } else { metrics.last_quorum_acked.as_ref().map(|at| **at) }
+        if is_alone { Some(R::Instant::now()) } else { self.last_quorum_ack(&metrics) }
     }
 
     fn quorum_timeout(&self) -> Duration {
-        self.lease() + Duration::from_millis(self.timing.heartbeat_ms)
+        self.lease() + self.heartbeat_interval()
     }
 
     fn is_fresh(&self, at: Option<R::Instant>) -> bool {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{self, BoxFuture};
-use futures_util::stream::BoxStream;
+use futures_util::stream::{BoxStream, FuturesUnordered};
 use futures_util::{FutureExt, StreamExt};
 use holdfast_core::ClusterTime;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -157,6 +157,41 @@ impl<R: Runtime> Peer<R> {
         })
     }
 
+    /// Sends a heartbeat, and repeats it at the heartbeat interval until the first response or failure.
+    ///
+    /// openraft sends no other heartbeat meanwhile, so a distant follower would hear only one per round trip. A response
+    /// must never be returned for a later heartbeat, because reads rely on the time at which a heartbeat was sent.
+    async fn heartbeat(
+        &self,
+        request: AppendEntriesRequest<Types<R>>,
+    ) -> RpcResult<R, AppendResult<Types<R>>> {
+        let Some(leadership) = self.leadership.get().and_then(Weak::upgrade) else {
+            return self.append(request).await;
+        };
+        let (follower, term) = (self.address.node, request.vote.leader_id().term);
+        let send = || {
+            let (leadership, sent) = (Arc::downgrade(&leadership), R::Instant::now());
+            self.append(request.clone()).inspect(move |response| {
+                if let (Ok(Ok(_)), Some(leadership)) = (response, leadership.upgrade()) {
+                    leadership.heartbeat_acks.note(follower, term, sent);
+                }
+            })
+        };
+        let mut pending = FuturesUnordered::from_iter([send()]);
+        loop {
+            if let Ok(Some(response)) = R::timeout(leadership.heartbeat_interval(), pending.next()).await {
+                if !pending.is_empty() {
+                    // The task only records the remaining acknowledgements, and ends within the append timeout.
+                    drop(R::spawn(pending.count()));
+                }
+                return response;
+            }
+            if leadership.leads_in(term) {
+                pending.push(send());
+            }
+        }
+    }
+
     async fn send_chunks(
         &self,
         vote: &VoteOf<R>,
@@ -230,18 +265,20 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
 
     /// Pipelines appends until one does not fully succeed.
     ///
-    /// openraft's timeout applies only to heartbeats, because each heartbeat blocks the next. It is too short for
-    /// entries on a high-latency link. The stream waits for input before it sends anything, so that a dead peer does
-    /// not make the caller spin.
+    /// openraft's timeout is ignored, because it is too short for a high-latency link. The stream waits for input before
+    /// it sends anything, so that a dead peer does not make the caller spin.
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
+        _: RPCOption,
     ) -> BoxFuture<'s, RpcResult<R, BoxStream<'s, RpcResult<R, AppendResult<Types<R>>>>>>
     where
         S: futures_util::Stream<Item = AppendEntriesRequest<Types<R>>> + OptionalSend + Unpin + 'static,
     {
         let peer = &*self;
+        if peer.sends_heartbeats {
+            return Box::pin(future::ready(Ok(input.then(move |request| peer.heartbeat(request)).boxed())));
+        }
         let node = self.address.node;
         let input = coalescing::coalesce::<R, S>(input, node, &self.pacing);
         let room = Arc::new(Semaphore::new(BYTES_IN_FLIGHT_MAX));
@@ -273,11 +310,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
                 *is_over |= result.is_err();
                 future::ready(Some(result))
             });
-        let answers: BoxStream<'s, _> = if self.sends_heartbeats {
-            Box::pin(answers.take_until(R::sleep(option.hard_ttl())))
-        } else {
-            Box::pin(answers)
-        };
+        let answers: BoxStream<'s, _> = Box::pin(answers);
         Box::pin(future::ready(Ok(answers)))
     }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use holdfast_core::ClusterTime;
 use holdfast_core::planted::{Bug, if_planted, planted};
 use openraft::ReadPolicy;
-use openraft_rt::Instant as _;
+use openraft_rt::{Instant as _, Select2};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::network::messages::{self, ReadIndexReply};
@@ -28,6 +28,9 @@ use crate::runtime::overload::Overload;
 const QUEUE_LEN_MAX: usize = 65_536;
 /// The timeout of one round. A follower responds only after its current fsync has finished.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
+/// The timeout of a follower's request to the leader. Between distant sites, it can take three round trips: its own, the
+/// heartbeat that is in flight, and the next one.
+const REMOTE_ROUND_TIMEOUT: Duration = Duration::from_millis(1_100);
 const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
@@ -155,9 +158,12 @@ impl<R: Runtime> Rounds<R> {
         // Reads the vote from the Raft core, because the metrics may lag.
         let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await.ok()?;
         let body = codec::encode_vote::<R>(&vote);
-        let timeout = self.leadership.stretch(ROUND_TIMEOUT);
-        let call = self.transport.call(leader, lane, CallKind::ReadIndex, body, timeout).await;
-        match messages::decode(&call.ok()?)? {
+        let timeout = self.leadership.stretch(REMOTE_ROUND_TIMEOUT);
+        let call = self.transport.call(leader, lane, CallKind::ReadIndex, body, timeout);
+        let Select2::First(response) = R::select2(call, self.leadership.changes_from(leader)).await else {
+            return None;
+        };
+        match messages::decode(&response.ok()?)? {
             ReadIndexReply::Index { index, now } => Some(ReadPoint { index, now }),
             ReadIndexReply::NotLeader => None,
         }
