@@ -1,7 +1,7 @@
 //! Checks availability and readiness while a partial partition lasts.
 //!
-//! A healthy cluster gets one [`Partition`], which is never healed. Clients keep requesting new locks at every node. After a
-//! few seconds, three things must hold:
+//! A healthy cluster gets one [`Partition`], which is never healed. For a few seconds, the cluster is either idle or
+//! busy. Then clients request new locks at every node, and three things must hold:
 //!
 //! 1. In each fully connected majority, at least one node grants locks.
 //! 2. A node that grants no locks does not report ready.
@@ -18,7 +18,7 @@ use holdfast_core::AttemptKey;
 use holdfast_replica::requests::{Attempt, WaitOutcome};
 use holdfast_replica::runtime::env::NodeId;
 
-use self::partition::Partition;
+use self::partition::{Partition, SEEDS_PER_ROUND};
 use crate::attempt::attempt_of;
 use crate::cluster::World;
 use crate::coverage;
@@ -42,8 +42,16 @@ pub(super) fn run(plan: &Plan) -> Report {
     let partition = Partition::of(plan.seed);
     let one_way_ms = if one_in(3) { below(75) } else { 0 };
     let mut cluster = LoadedCluster::start(plan, partition.nodes, one_way_ms, &[]);
-    let violations = cluster.endure(&partition);
+    let load = if (plan.seed / SEEDS_PER_ROUND).is_multiple_of(2) { Load::Busy } else { Load::Idle };
+    let violations = cluster.endure(&partition, load);
     cluster.end(violations)
+}
+
+/// Whether requests arrive while the cluster reacts to a partition. Without new entries, every node's log is up to date.
+#[derive(Clone, Copy)]
+enum Load {
+    Busy,
+    Idle,
 }
 
 /// A cluster whose nodes all get a steady stream of requests.
@@ -85,13 +93,17 @@ impl LoadedCluster {
     }
 
     /// Injects the partition, and returns the violations of the three properties.
-    fn endure(&mut self, partition: &Partition) -> Vec<Violation> {
+    fn endure(&mut self, partition: &Partition, load: Load) -> Vec<Violation> {
         let (leader, term) = self.leader_and_term().expect("the cluster grants locks");
         let partition = partition.led_by(leader);
         executor::trace(|| format!("FAULT {partition:?}"));
         partition.inject(&mut self.world);
         // At worst, each node outside the majority leads once.
-        self.observe(REPLACEMENT_MS * (partition.nodes / 2));
+        let replacement_ms = REPLACEMENT_MS * (partition.nodes / 2);
+        match load {
+            Load::Busy => drop(self.observe(replacement_ms)),
+            Load::Idle => self.world.run_ms(replacement_ms),
+        }
 
         let majorities = partition.connected_majorities();
         let mut violations = Vec::new();

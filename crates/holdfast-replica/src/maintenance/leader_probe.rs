@@ -7,6 +7,7 @@
 //! several silent intervals in a row mark the leader as unreachable. The leader's own readiness never depends on the probe.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join;
 use openraft_rt::Select2;
@@ -18,6 +19,8 @@ use crate::runtime::env::{PeerAddress, PeerLane, Runtime};
 
 /// Intervals are counted instead of time, so that a pause of this process is at most one of them.
 const SILENT_INTERVALS_MAX: u32 = 4;
+/// The interval while the leader is unreachable. Requests fail until a probe succeeds, even if the link is back.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs on every node, and never returns.
 pub(crate) async fn run<R: Runtime>(reports: Arc<Reports<R>>) {
@@ -38,14 +41,23 @@ async fn monitor<R: Runtime>(reports: &Reports<R>, leader: LeaderTerm) {
     let counters = reports.peer_stats.peer(leader.node);
     let mut silent_intervals = 0_u32;
     loop {
-        let interval = R::sleep(RAFT_STATE_TIMEOUT);
+        let is_unreachable = silent_intervals >= SILENT_INTERVALS_MAX;
+        let interval = R::sleep(if is_unreachable { RETRY_INTERVAL } else { RAFT_STATE_TIMEOUT });
         let Some(address) = address_to_probe(reports, leader) else {
             interval.await;
             continue;
         };
         let responses = counters.forward_responses.get();
-        let (has_responded, ()) = join(probe(reports, &address), interval).await;
-        if has_responded || counters.forward_responses.get() > responses {
+        let has_any_response = || counters.forward_responses.get() > responses;
+        let probing = async {
+            let has_responded = probe(reports, &address).await || has_any_response();
+            if has_responded {
+                leadership.faults.set_unreachable(None);
+            }
+            has_responded
+        };
+        let (has_responded, ()) = join(probing, interval).await;
+        if has_responded || has_any_response() {
             silent_intervals = 0;
         } else if leadership.hears_leader_with_majority() {
             // A leader that is down or cut off in both directions is left to the election timeout.

@@ -36,7 +36,8 @@ pub(crate) struct LeaderFaults<R: Runtime>(Mutex<Faults<R>>);
 
 struct Faults<R: Runtime> {
     no_majority: Option<NoMajority<R>>,
-    unreachable: Option<NodeId>,
+    /// The leader that this node cannot reach, and when it was marked.
+    unreachable: Option<(NodeId, R::Instant)>,
     ignored: Option<LeaderTerm>,
 }
 
@@ -73,15 +74,26 @@ impl<R: Runtime> LeaderFaults<R> {
     }
 
     pub(crate) fn set_unreachable(&self, leader: Option<NodeId>) {
-        self.faults().unreachable = leader;
+        let unreachable = &mut self.faults().unreachable;
+        if unreachable.map(|(node, _)| node) != leader {
+            *unreachable = leader.map(|node| (node, R::Instant::now()));
+        }
+    }
+
+    pub(crate) fn unreachable_since(&self) -> Option<R::Instant> {
+        self.faults().unreachable.map(|(_, since)| since)
     }
 
     pub(crate) fn is_unreachable(&self, leader: NodeId) -> bool {
-        self.faults().unreachable == Some(leader)
+        self.faults().is_unreachable(leader)
     }
 
     pub(crate) fn is_faulty(&self, leader: LeaderTerm) -> bool {
         self.faults().is_faulty(leader)
+    }
+
+    pub(crate) fn has_no_majority(&self, leader: LeaderTerm) -> bool {
+        self.faults().has_no_majority(leader)
     }
 
     pub(crate) fn set_ignored(&self, leader: Option<LeaderTerm>) {
@@ -101,7 +113,14 @@ impl<R: Runtime> LeaderFaults<R> {
 
 impl<R: Runtime> Faults<R> {
     fn is_faulty(&self, leader: LeaderTerm) -> bool {
-        self.unreachable == Some(leader.node)
-            || self.no_majority.as_ref().is_some_and(|series| series.leader == leader && series.has_timed_out)
+        self.is_unreachable(leader.node) || self.has_no_majority(leader)
+    }
+
+    fn is_unreachable(&self, leader: NodeId) -> bool {
+        self.unreachable.is_some_and(|(node, _)| node == leader)
+    }
+
+    fn has_no_majority(&self, leader: LeaderTerm) -> bool {
+        self.no_majority.as_ref().is_some_and(|series| series.leader == leader && series.has_timed_out)
     }
 }

@@ -69,7 +69,14 @@ impl<R: Runtime> Consensus<R> {
 
     /// Rejects pre-votes while an election is in progress. On slow disks, each election would otherwise interrupt the
     /// previous one.
-    pub(crate) async fn answer_pre_vote(&self, request: VoteRequest<Types<R>>) -> Answer<R> {
+    ///
+    /// If the leader's only fault is that this node cannot reach it, then a candidate that this node cannot reach either
+    /// would be no better. `can_reach_candidate` is awaited only in that case.
+    pub(crate) async fn answer_pre_vote(
+        &self,
+        request: VoteRequest<Types<R>>,
+        can_reach_candidate: impl Future<Output = bool>,
+    ) -> Answer<R> {
         let ballot = self.ballot().await?;
         let (term, last_log_id) = (request.vote.leader_id().term, request.last_log_id);
         let mut answer = self.raft.pre_vote(request).await?;
@@ -77,7 +84,9 @@ impl<R: Runtime> Consensus<R> {
             answer.vote_granted &= ballot.age() >= self.leadership.election_time();
         } else {
             let could_win = term > answer.vote.leader_id().term && last_log_id >= answer.last_log_id;
-            answer.vote_granted = could_win && self.is_lease_over(&ballot);
+            answer.vote_granted = could_win
+                && self.is_lease_over(&ballot)
+                && (self.has_leader_failed(&ballot) || can_reach_candidate.await);
         }
         Ok(answer)
     }
@@ -91,9 +100,15 @@ impl<R: Runtime> Consensus<R> {
     }
 
     fn is_lease_over(&self, ballot: &Ballot<R>) -> bool {
-        let was_ended = ballot.touched <= Some(*self.lease_ended.lock().expect("no holder panics"));
-        let is_faulty = self.leadership.faults.is_faulty(LeaderTerm::of::<R>(&ballot.vote));
-        (was_ended || is_faulty || ballot.age() >= self.leadership.lease())
+        let is_unreachable = self.leadership.faults.is_unreachable(ballot.vote.leader_id().voted_for);
+        (is_unreachable || self.has_leader_failed(ballot))
             && !(ballot.leads && self.leadership.has_majority())
+    }
+
+    /// Whether the leader appears to be down, or has no majority.
+    fn has_leader_failed(&self, ballot: &Ballot<R>) -> bool {
+        let was_ended = ballot.touched <= Some(*self.lease_ended.lock().expect("no holder panics"));
+        let has_no_majority = self.leadership.faults.has_no_majority(LeaderTerm::of::<R>(&ballot.vote));
+        was_ended || has_no_majority || ballot.age() >= self.leadership.lease()
     }
 }

@@ -132,7 +132,7 @@ impl<R: Runtime> Service<R> {
         match VoteRequest::<Types<R>>::decode(&body) {
             Some(request) => {
                 let theirs = request.last_log_id;
-                let answer = self.inner.consensus.answer_pre_vote(request).await;
+                let answer = self.inner.consensus.answer_pre_vote(request, self.can_reach(from)).await;
                 if answer.as_ref().is_ok_and(|answer| answer.last_log_id > theirs) {
                     self.inner.election.outdated_candidates.change(|count| {
                         *count += 1;

@@ -11,6 +11,8 @@ use crate::executor::{below, one_in};
 const LINK_COMBINATIONS: u64 = 1 << 6;
 /// Every combination of links, with every kind of breakage.
 const THREE_NODE_CASES: u64 = LINK_COMBINATIONS * Breakage::ALL.len() as u64;
+/// This many consecutive seeds cover those cases.
+pub(super) const SEEDS_PER_ROUND: u64 = 2 * THREE_NODE_CASES;
 
 /// How the link from one node to another is broken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -47,7 +47,7 @@ fn a_leader_whose_peer_port_is_blocked_is_replaced() {
     for one_way_ms in [0, 75] {
         let mut cluster = start(3, one_way_ms);
         let broken = vec![(2, 1, BlocksPort), (3, 1, BlocksPort)];
-        let violations = cluster.endure(&Partition { nodes: 3, dead: None, broken });
+        let violations = cluster.endure(&Partition { nodes: 3, dead: None, broken }, Load::Busy);
         assert_eq!(cluster.end(violations).violations, []);
     }
 }
@@ -109,6 +109,58 @@ fn leadership_does_not_circle_in_a_ring_of_one_way_links() {
     let before = cluster.leader_and_term();
     inject(&mut cluster, None, &[(1, 2, BlocksPort), (2, 3, BlocksPort), (3, 1, BlocksPort)]);
     cluster.observe(2 * REPLACEMENT_MS);
+    assert_eq!(cluster.leader_and_term(), before);
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
+#[test]
+fn a_follower_is_ready_again_as_soon_as_its_flapping_link_is_back() {
+    let mut cluster = start(3, 0);
+    // The link returns at different points of the probe's interval.
+    for blocked_ms in [6_000, 6_300, 6_600] {
+        let leader = inject(&mut cluster, None, &[(2, 1, BlocksPort)]);
+        let follower = leader % 3 + 1;
+        cluster.observe(blocked_ms);
+        assert!(!cluster.observe(100).always_ready.contains(&follower));
+        cluster.world.network.with(|links| links.no_new_connections.clear());
+        // A connection attempt that has already begun still times out.
+        cluster.world.run_ms(600);
+        assert!(cluster.observe(1_400).always_ready.contains(&follower), "after {blocked_ms} ms");
+    }
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
+#[test]
+fn requests_that_are_retrying_survive_the_moment_when_the_leader_is_marked_as_unreachable() {
+    let mut cluster = start(3, 0);
+    let follower = inject(&mut cluster, None, &[(2, 1, BlocksPort)]) % 3 + 1;
+    cluster.world.run_ms(2_500);
+    let replica = cluster.world.replica(follower).unwrap();
+    let is_granted = Shared::<bool>::default();
+    let result = is_granted.clone();
+    executor::spawn_on(follower, async move {
+        *result.lock().unwrap() = replica.acquire(attempt_of(1, 1_000, 0)).await.is_ok();
+    });
+    while cluster.world.replica(follower).unwrap().status().not_ready.is_none() {
+        cluster.world.run_ms(100);
+    }
+    cluster.world.run_ms(700);
+    cluster.world.network.with(|links| links.no_new_connections.clear());
+    cluster.world.run_ms(1_500);
+    assert!(*is_granted.lock().unwrap());
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
+#[test]
+fn a_follower_that_cannot_dial_does_not_help_the_other_one_depose_an_idle_leader() {
+    let mut cluster = start(3, 0);
+    let before = cluster.leader_and_term();
+    let leader = inject(&mut cluster, None, &[(2, 1, BlocksPort), (2, 3, BlocksPort)]);
+    cluster.world.run_ms(REPLACEMENT_MS);
+    cluster.world.network.with(|links| links.cut.insert((leader, (leader + 1) % 3 + 1)));
+    cluster.world.run_ms(1_500);
+    cluster.world.network.with(|links| links.cut.clear());
+    cluster.world.run_ms(2_000);
     assert_eq!(cluster.leader_and_term(), before);
     assert_eq!(cluster.end(Vec::new()).violations, []);
 }
