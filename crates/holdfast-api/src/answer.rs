@@ -315,7 +315,7 @@ pub struct Member {
     /// The last log index that it has applied; null if it did not respond.
     #[cfg_attr(feature = "openapi", schema(required))]
     pub applied_index: Option<u64>,
-    /// How many applied log entries it is behind the leader; null if either did not respond.
+    /// How many applied log entries it is behind the leader; null if either did not respond, or if it has diverged.
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(required))]
     pub lag: Option<u64>,

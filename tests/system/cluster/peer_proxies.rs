@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use holdfast_tests::{Attempt, Cluster, PATIENCE, Setup, eventually};
 use test_support::TcpProxy;
 
+use crate::storage::backups::run;
+
 async fn start_behind_proxies(nodes: usize, args: &[&str]) -> (Cluster, BTreeMap<u64, TcpProxy>) {
     let mut cluster = Setup::nodes(nodes).make();
     let mut proxies = BTreeMap::new();
@@ -60,4 +62,25 @@ async fn refused_connections_do_not_make_a_follower_suspect_a_leader_that_is_sti
     proxies.remove(&leader);
     eventually(PATIENCE, "the follower notices", async || (!follower.is_ready().await).then_some(())).await;
     assert!(!follower.log()[earlier..].contains("the leader appears to be down"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_status_of_a_node_with_a_blocked_peer_port_says_that_the_leader_cannot_reach_it() {
+    let (cluster, mut proxies) = start_behind_proxies(3, &[]).await;
+    let blocked = cluster.others(cluster.leader().await)[0];
+    let addr = proxies.remove(&blocked).unwrap().addr();
+    let (leader, shown) = eventually(PATIENCE, "the status gives the cause", async || {
+        let leader = cluster.leader_among(&cluster.others(blocked)).await;
+        let output = run(&["cluster", "status", "--endpoints", cluster.client(blocked).url()]);
+        let shown = String::from_utf8(output.stdout).unwrap();
+        let cause =
+            format!("degraded; the leader, node {leader}, cannot reach this node's peer port at {addr}");
+        (shown.contains(&cause) && output.status.success()).then_some((leader, shown))
+    })
+    .await;
+    let words = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(
+        words.contains(&format!("leader {leader} term")) && words.contains(&format!("{leader} leader yes")),
+        "{shown}"
+    );
 }

@@ -29,7 +29,10 @@ async fn write_entries(cluster: &Cluster) {
 async fn assert_reports_divergence(cluster: &Cluster, node: &Node) {
     for id in cluster.ids() {
         eventually(PATIENCE, &format!("the health at node {id} links to the runbook"), async || {
-            cluster.status(id).await?.0["health"]["reasons"].to_string().contains(RUNBOOK).then_some(())
+            let status = cluster.status(id).await?;
+            status.0["health"]["reasons"].to_string().contains(RUNBOOK).then(|| {
+                assert!(status.member(node.id()).unwrap()["lag"].is_null(), "{status:?}");
+            })
         })
         .await;
     }

@@ -43,6 +43,11 @@ impl<R: Runtime> PeerContacts<R> {
         self.round_trips.lock().expect("no holder panics").get(&peer).copied().unwrap_or_default()
     }
 
+    /// The time since this node started.
+    pub(crate) fn uptime(&self) -> Duration {
+        self.started.elapsed()
+    }
+
     /// Whether at least one direction has been silent for too long.
     pub(crate) fn is_broken(&self, peer: NodeId) -> bool {
         let last = self.last.lock().expect("no holder panics");

@@ -39,6 +39,8 @@ pub(super) struct Observations<'a> {
     pub(super) node_id: NodeId,
     /// Why it knows no leader.
     pub(super) no_leader: Option<String>,
+    /// Whether the other nodes have a working leader, which cannot reach this node.
+    pub(super) is_unreached: bool,
     pub(super) is_changing: bool,
     /// The other clusters that it sees itself.
     pub(super) other_clusters: Vec<String>,
@@ -63,6 +65,7 @@ impl ClusterHealth {
             }
         }
         let status = match seen.no_leader {
+            Some(_) if seen.is_unreached => HealthStatus::Degraded,
             Some(_) => HealthStatus::Down,
             None if reasons.is_empty() => HealthStatus::Ok,
             None => HealthStatus::Degraded,
@@ -155,7 +158,7 @@ impl Member {
         self.vitals.iter().flat_map(|vitals| &vitals.warnings)
     }
 
-    fn failure(&self, kind: CheckKind) -> Option<&str> {
+    pub(super) fn failure(&self, kind: CheckKind) -> Option<&str> {
         self.failures().find(|(name, _)| name == kind.name()).map(|(_, detail)| detail.as_str())
     }
 

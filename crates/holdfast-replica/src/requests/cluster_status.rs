@@ -1,16 +1,21 @@
 //! The members of the cluster, as this node sees them.
 
+use std::time::Duration;
+
 use futures_util::future::join_all;
 use holdfast_core::upstream::Phase;
 use holdfast_core::{ClusterVersion, VersionRange};
 use openraft::rt::WatchReceiver;
+use openraft_rt::Instant as _;
 
 use crate::leader::changes::Upgrade;
 use crate::membership::versions;
 use crate::network::PlainCaller;
 use crate::network::messages::{NodeReport, Stalled, Vitals};
 use crate::raft::leadership::Leader;
+use crate::requests::checks::CheckKind;
 use crate::requests::cluster_health::{ClusterHealth, Observations};
+use crate::requests::components::Components;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 
@@ -21,7 +26,7 @@ pub struct ClusterStatus {
     pub cluster_id: Option<String>,
     /// This node.
     pub node_id: NodeId,
-    /// The leader, if one is known.
+    /// The leader, if this node can use it. Otherwise a member may still have the role of leader.
     pub leader_id: Option<NodeId>,
     /// Whether an operator has chosen the leader.
     pub leader_is_pinned: bool,
@@ -62,7 +67,8 @@ pub struct Member {
     pub supported_versions: Option<VersionRange>,
     /// The last log index that it has applied; `None` if it did not respond.
     pub applied_index: Option<u64>,
-    /// How many entries its applied index is behind the leader's; `None` if either node did not respond.
+    /// How many entries its applied index is behind the leader's; `None` if either node did not respond, or if this one
+    /// has diverged.
     pub lag: Option<u64>,
     /// How long ago the leader has last heard from it, in milliseconds; `None` if that is not known.
     pub last_seen_ms: Option<u64>,
@@ -111,13 +117,21 @@ impl<R: Runtime> Replica<R> {
             if peer.node == inner.node.id { Some(inner.report()) } else { inner.reports.of(peer).await }
         });
         let reports = join_all(reports).await;
-        let of_leader = peers.iter().zip(&reports).find(|((peer, _), _)| Some(peer.node) == leader_id);
-        let of_leader = of_leader.and_then(|(_, report)| report.clone());
+        let mut responses =
+            peers.iter().zip(&reports).filter_map(|((peer, _), report)| Some((peer.node, report.as_ref()?)));
+        let (reporting_leader, of_leader) = responses
+            .find(|(node, report)| {
+                leader_id.map_or_else(|| self.leads_others(*node, report), |id| id == *node)
+            })
+            .map(|(node, report)| (node, report.clone()))
+            .unzip();
+        let unreached = reporting_leader.zip(of_leader.as_ref()).filter(|_| leader_id.is_none());
+        let unreached = unreached.and_then(|(leader, report)| self.describe_unreached(leader, report));
         let members: Vec<_> = peers
             .into_iter()
             .zip(&reports)
             .map(|((peer, voter), report)| {
-                member(peer, voter, report.as_ref(), of_leader.as_ref(), leader_id)
+                member(peer, voter, report.as_ref(), of_leader.as_ref(), reporting_leader)
             })
             .collect();
         // Report a dead member only as unresponsive. Its lag is a symptom, and a new leader does not know the lag
@@ -125,12 +139,14 @@ impl<R: Runtime> Replica<R> {
         let answers = |node| members.iter().any(|member| member.id == node && member.role.is_some());
         let stalled = of_leader.iter().flat_map(|leader| &leader.stalled);
         let no_leader = || {
-            let why = inner.node.removed.get().or_else(|| inner.missing_leader());
+            let why =
+                inner.node.removed.get().or_else(|| unreached.clone()).or_else(|| inner.missing_leader());
             why.unwrap_or_else(|| "no leader is available".into())
         };
         let health = ClusterHealth::of(&Observations {
             node_id: inner.node.id,
             no_leader: leader_id.is_none().then(no_leader),
+            is_unreached: unreached.is_some(),
             is_changing,
             other_clusters: inner.other_clusters.reasons(),
             stalled: stalled.filter(|stalled| answers(stalled.node)).map(Stalled::describe).collect(),
@@ -151,6 +167,41 @@ impl<R: Runtime> Replica<R> {
             health,
         }
     }
+
+    /// Whether a report shows that another node leads, and that a quorum responds to it.
+    fn leads_others(&self, node: NodeId, report: &NodeReport) -> bool {
+        let followers = self.recent_followers(report);
+        let is_quorum = self.0.consensus.membership().is_quorum(&followers.chain([node]).collect());
+        node != self.0.node.id && report.leads && report.can_store() && is_quorum
+    }
+
+    /// The reason to show if the leader's requests have stopped arriving, although this node could respond to them.
+    fn describe_unreached(&self, leader: NodeId, report: &NodeReport) -> Option<String> {
+        let Components { node, consensus, reports, .. } = &*self.0;
+        let silence =
+            consensus.leadership.last_message().map_or_else(|| reports.contacts.uptime(), |at| at.elapsed());
+        let is_member = report.heard_ms.iter().any(|(member, _)| *member == node.id);
+        let is_heard = self.recent_followers(report).any(|follower| follower == node.id);
+        let PeerAddress { addr, .. } = consensus.leadership.address_of(node.id)?;
+        if !is_member || is_heard || silence <= self.contact_timeout() || reports.disk_health().is_stuck {
+            return None;
+        }
+        Some(format!(
+            "the leader, node {leader}, cannot reach this node's peer port at {addr}. Check the firewall, \
+             and that --peer-listen and --peer-advertise match that address"
+        ))
+    }
+
+    fn recent_followers(&self, leader: &NodeReport) -> impl Iterator<Item = NodeId> {
+        let timeout = self.contact_timeout();
+        let is_recent = move |ms: u64| Duration::from_millis(ms) <= timeout;
+        leader.heard_ms.iter().filter(move |(_, ms)| ms.is_some_and(is_recent)).map(|(node, _)| *node)
+    }
+
+    /// Long enough for a leader to reconnect to a node that has restarted.
+    fn contact_timeout(&self) -> Duration {
+        2 * self.0.consensus.leadership.lease()
+    }
 }
 
 fn member(
@@ -169,7 +220,7 @@ fn member(
     };
     let heard = of_leader.and_then(|leader| leader.heard_ms.iter().find(|(node, _)| *node == peer.node));
     let applied = |report: &NodeReport| report.applied_index;
-    Member {
+    let mut member = Member {
         id: peer.node,
         role,
         voter,
@@ -185,5 +236,10 @@ fn member(
         applied_index: report.map(applied),
         lag: report.map(applied).zip(of_leader.map(applied)).map(|(own, leads)| leads.saturating_sub(own)),
         last_seen_ms: if leads { report.map(|_| 0) } else { heard.and_then(|(_, ms)| *ms) },
+    };
+    // A diverged node's log is a different history, so its index cannot be compared with the leader's.
+    if member.failure(CheckKind::Diverged).is_some() {
+        member.lag = None;
     }
+    member
 }

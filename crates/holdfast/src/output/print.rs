@@ -345,16 +345,19 @@ pub(crate) fn sessions(list: &SessionList) -> String {
 fn is_pinned_against_priorities(cluster: &Cluster) -> bool {
     let priority = |id: u64| cluster.leader_priorities.get(&id.to_string()).copied().unwrap_or(0);
     let highest = cluster.members.iter().filter(|member| member.voter).map(|voter| priority(voter.id)).max();
-    cluster.leader_is_pinned && cluster.leader_id.map(priority) < highest
+    cluster.leader_is_pinned && cluster.leader_id.is_some_and(|leader| Some(priority(leader)) < highest)
 }
 
 pub(crate) fn cluster(cluster: &Cluster) -> String {
     let none = || "none".to_owned();
     let has_priorities = !cluster.leader_priorities.is_empty();
     let pin = if is_pinned_against_priorities(cluster) { ", pinned by a transfer" } else { "" };
+    // A node that cannot use the leader has no `leader_id`, but may still get the leader's report.
+    let leading = cluster.members.iter().find(|member| member.role == "leader");
+    let leader_id = cluster.leader_id.or(leading.map(|member| member.id));
     let head = pairs(&[
         ("cluster", cluster.cluster_id.clone().unwrap_or_else(none)),
-        ("leader", cluster.leader_id.map_or_else(none, |id| format!("{id}{pin}"))),
+        ("leader", leader_id.map_or_else(none, |id| format!("{id}{pin}"))),
         ("term", cluster.term.to_string()),
         ("version", cluster_version(cluster)),
         ("Redis port", cluster.redis_store.map(redis_store).unwrap_or_default().into()),

@@ -1,5 +1,7 @@
 //! Tests of specific partitions. `scripts/simulate --profile partitions` covers the others.
 
+use holdfast_replica::requests::{HealthStatus, Role};
+
 use super::partition::Breakage::{self, BlocksPort, DropsData};
 use super::*;
 use crate::plan::Profile;
@@ -162,5 +164,28 @@ fn a_follower_that_cannot_dial_does_not_help_the_other_one_depose_an_idle_leader
     cluster.world.network.with(|links| links.cut.clear());
     cluster.world.run_ms(2_000);
     assert_eq!(cluster.leader_and_term(), before);
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
+#[test]
+fn a_node_whose_peer_port_is_blocked_reports_that_the_leader_cannot_reach_it() {
+    let mut cluster = start(3, 0);
+    let leader = inject(&mut cluster, None, &[(1, 2, BlocksPort), (3, 2, BlocksPort)]);
+    let status_at = |cluster: &mut LoadedCluster, node| {
+        cluster.world.run_ms(3_000);
+        let replica = cluster.world.replica(node).unwrap();
+        cluster.world.complete(node, async move { replica.cluster().await }).unwrap()
+    };
+    let status = status_at(&mut cluster, leader % 3 + 1);
+    let leaders: Vec<_> =
+        status.members.iter().filter(|it| it.role == Some(Role::Leader)).map(|it| it.id).collect();
+    assert_eq!((leaders, status.health.status), (vec![leader], HealthStatus::Degraded));
+    let cause = format!("the leader, node {leader}, cannot reach this node's peer port");
+    assert!(status.health.reasons[0].starts_with(&cause), "{:?}", status.health);
+    assert_eq!(status.leader_id, None, "the console and the command line switch to a node that can serve");
+
+    cluster.world.crash((leader + 1) % 3 + 1, false);
+    let status = status_at(&mut cluster, leader % 3 + 1);
+    assert_eq!(status.health.status, HealthStatus::Down, "the leader has lost its majority");
     assert_eq!(cluster.end(Vec::new()).violations, []);
 }

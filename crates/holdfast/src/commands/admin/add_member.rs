@@ -58,7 +58,10 @@ impl Stage {
     /// The progress message.
     fn text(&self, id: u64, endpoints: &str) -> String {
         let lag = |lag: &Option<u64>| {
-            lag.map_or_else(|| "it is not responding".into(), |lag| format!("{lag} log entries behind"))
+            lag.map_or_else(
+                || "it is not responding or has diverged".into(),
+                |lag| format!("{lag} log entries behind"),
+            )
         };
         match self {
             Self::Unknown => format!(

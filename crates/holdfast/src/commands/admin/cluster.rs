@@ -19,6 +19,7 @@ use crate::process::runtime;
 
 /// Values of `health.status` in the API.
 const OK: &str = "ok";
+const DEGRADED: &str = "degraded";
 const DOWN: &str = "down";
 /// The timeout for each other node if the first one knows no leader.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -126,7 +127,7 @@ fn readiness_result(cluster: &latest::Cluster) -> Result<(), Failure> {
 /// Maps the cluster's health to the exit status.
 fn health_result(cluster: &Cluster, is_check: bool) -> Result<(), Failure> {
     let why = cluster.health.reasons.join("; ");
-    if !has_leader(cluster) {
+    if !has_leader(cluster) && cluster.health.status != DEGRADED {
         let message = format!("node {} has no working leader: {why}", cluster.node_id);
         return Err(Failure::new(UNREACHABLE, message));
     }
@@ -136,6 +137,7 @@ fn health_result(cluster: &Cluster, is_check: bool) -> Result<(), Failure> {
     }
 }
 
+/// Whether the responding node can use the leader.
 fn has_leader(cluster: &Cluster) -> bool {
     cluster.leader_id.is_some() && cluster.health.status != DOWN
 }
@@ -254,6 +256,7 @@ mod tests {
         for (leader_id, health, plain, checked) in [
             (Some(1), "ok", 0, 0),
             (Some(1), "degraded", 0, OTHER),
+            (None, "degraded", 0, OTHER),
             (Some(1), "down", UNREACHABLE, UNREACHABLE),
             (None, "down", UNREACHABLE, UNREACHABLE),
         ] {
