@@ -16,6 +16,10 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     holdfast_os::disable_huge_pages();
+    // scripts/build-static passes this feature only to the last crate, so the libraries cannot test for it.
+    if cfg!(target_feature = "crt-static") {
+        holdfast_os::disable_nss_modules();
+    }
     let result = cli::parse(std::env::args_os().collect()).and_then(|parsed| match parsed {
         Some((cli, matches)) => cli::run(cli, &matches),
         None => Ok(ExitCode::SUCCESS),

@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
@@ -82,11 +82,16 @@ pub(crate) fn bind_all(addr: &str) -> Result<(TcpListener, Vec<TcpListener>), Se
 
 /// IPv4 addresses come first: a node advertises the first one.
 fn addresses(addr: &str) -> io::Result<Vec<SocketAddr>> {
-    let localhost = addr.strip_prefix("localhost:").and_then(|port| port.parse().ok());
-    if let Some(port) = localhost {
+    if let Ok(address) = addr.parse() {
+        return Ok(vec![address]);
+    }
+    let invalid = |message| io::Error::new(ErrorKind::InvalidInput, message);
+    let (host, port) = addr.rsplit_once(':').ok_or_else(|| invalid("invalid socket address"))?;
+    let port = port.parse().map_err(|_| invalid("invalid port value"))?;
+    if host == "localhost" {
         return Ok(vec![(Ipv4Addr::LOCALHOST, port).into(), (Ipv6Addr::LOCALHOST, port).into()]);
     }
-    let mut addresses: Vec<_> = addr.to_socket_addrs()?.collect();
+    let mut addresses = holdfast_os::resolve_host(host, port)?;
     addresses.sort_by_key(SocketAddr::is_ipv6);
     addresses.dedup();
     Ok(addresses)
