@@ -29,7 +29,7 @@ mod windows;
 use crate::linux as system;
 #[cfg(all(unix, not(target_os = "linux")))]
 use crate::portable as system;
-pub use crate::resolver::{disable_nss_modules, resolve_host};
+pub use crate::resolver::{disable_nss_modules, resolve_host, resolve_host_in_background};
 #[cfg(windows)]
 pub use crate::windows::{descriptors_max, host_name, since_boot};
 #[cfg(unix)]

@@ -1,10 +1,13 @@
 //! Host name lookups.
 
+mod background;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod static_glibc;
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+
+pub use self::background::resolve_host_in_background;
 
 /// Returns the addresses of `host` in the order of the system's resolver. Blocks until the resolver responds or gives up.
 ///

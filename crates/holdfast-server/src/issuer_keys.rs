@@ -23,6 +23,7 @@ use sha2::{Digest, Sha256};
 use tokio::io::AsyncReadExt;
 
 use crate::config::{IssuerConfig, KeyLocation, parse_key_url};
+use crate::resolver::Resolver;
 
 const DOCUMENT_LEN_MAX: usize = 1 << 20;
 const READ_INTERVAL: Duration = Duration::from_secs(1);
@@ -112,7 +113,7 @@ pub(crate) fn warning(service: &Service) -> Option<Warning> {
 
 /// The client for one load. The CA and the token are read each time, because they rotate. It follows no redirects.
 struct Fetcher {
-    http: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
+    http: Client<HttpsConnector<HttpConnector<Resolver>>, Empty<Bytes>>,
     token: Option<String>,
 }
 
@@ -132,7 +133,7 @@ impl Fetcher {
             ),
             None => None,
         };
-        let mut connector = HttpConnector::new();
+        let mut connector = HttpConnector::new_with_resolver(Resolver);
         connector.enforce_http(false);
         let http = Client::builder(TokioExecutor::new()).build(HttpsConnector::from((connector, tls)));
         Ok(Self { http, token })

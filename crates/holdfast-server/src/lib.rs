@@ -14,6 +14,7 @@ mod metrics;
 mod node;
 mod process;
 mod redis;
+mod resolver;
 mod routes;
 mod tls;
 mod traces;

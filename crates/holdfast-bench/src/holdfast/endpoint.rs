@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,9 @@ pub struct Endpoint {
     pub address: Arc<str>,
     /// The key to send with each request.
     pub api_key: Option<ApiKey>,
+    /// The host name, or an IP address without brackets.
+    host: Arc<str>,
+    port: u16,
     tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
 }
 
@@ -52,25 +56,41 @@ impl Endpoint {
             }
             _ => return Err(malformed()),
         };
-        let address = format!("{host}:{}", uri.port_u16().unwrap_or(default_port)).into();
-        Ok(Self { url: url.into(), address, api_key: credentials.api_key.clone(), tls })
+        let port = uri.port_u16().unwrap_or(default_port);
+        let (address, host) = (format!("{host}:{port}").into(), host.trim_matches(['[', ']']).into());
+        Ok(Self { url: url.into(), address, api_key: credentials.api_key.clone(), host, port, tls })
     }
 
     pub(crate) fn is_tls(&self) -> bool {
         self.tls.is_some()
     }
 
-    /// Connects, and completes the TLS handshake if there is one.
+    /// Connects, and completes the TLS handshake if there is one. The timeout applies to each address of the host, and
+    /// does not include the lookup.
     pub async fn connect(&self, timeout: Duration) -> Result<Box<dyn Stream>, TargetError> {
-        let opened = tokio::time::timeout(timeout, self.open()).await.unwrap_or_else(|late| Err(late.into()));
-        opened.map_err(|error| TargetError::Unreachable {
+        self.open_any(timeout).await.map_err(|error| TargetError::Unreachable {
             address: self.address.to_string(),
             why: explain(&error),
         })
     }
 
-    async fn open(&self) -> io::Result<Box<dyn Stream>> {
-        let stream = TcpStream::connect(&*self.address).await?;
+    async fn open_any(&self, timeout: Duration) -> io::Result<Box<dyn Stream>> {
+        let mut last =
+            io::Error::new(io::ErrorKind::NotFound, "the host name does not resolve to any address");
+        for address in holdfast_os::resolve_host_in_background(&self.host, self.port).await? {
+            match tokio::time::timeout(timeout, self.open(address)).await {
+                Ok(Ok(stream)) => return Ok(stream),
+                // A later address that refuses the connection would hide a TLS error.
+                Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => return Err(error),
+                Ok(Err(error)) => last = error,
+                Err(late) => last = late.into(),
+            }
+        }
+        Err(last)
+    }
+
+    async fn open(&self, address: SocketAddr) -> io::Result<Box<dyn Stream>> {
+        let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Ok(match self.tls.clone() {
             Some((config, name)) => Box::new(TlsConnector::from(config).connect(name, stream).await?),

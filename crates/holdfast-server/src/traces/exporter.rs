@@ -21,6 +21,7 @@ use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use tokio::runtime::Handle;
 
 use crate::config::TraceConfig;
+use crate::resolver::Resolver;
 
 /// The maximum size of a collector's response, in bytes.
 const ANSWER_LEN_MAX: usize = 64 * 1024;
@@ -76,14 +77,14 @@ impl<E: SpanExporter> SpanExporter for LoggingExporter<E> {
 /// An HTTP client that uses the node's runtime, because the library's export thread has no runtime.
 #[derive(Debug)]
 struct Sender {
-    http: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
+    http: Client<HttpsConnector<HttpConnector<Resolver>>, Full<Bytes>>,
     runtime: Handle,
     timeout: Duration,
 }
 
 impl Sender {
     fn new(runtime: Handle, tls: ClientConfig, timeout: Duration) -> Self {
-        let mut connector = HttpConnector::new();
+        let mut connector = HttpConnector::new_with_resolver(Resolver);
         connector.set_nodelay(true);
         connector.set_connect_timeout(Some(timeout));
         connector.enforce_http(false);
