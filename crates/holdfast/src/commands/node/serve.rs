@@ -32,13 +32,16 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
     let runtime = runtime::multi_threaded()?;
     tracing::info!("starting with {} worker threads", runtime.metrics().num_workers());
     runtime.block_on(async {
-        let stop = StopSignals::new()?;
+        let mut stop = std::pin::pin!(StopSignals::new()?.first());
         signals::handle_others(config.tls.as_ref().map(|tls| tls.certificates()))?;
         let manager = ServiceManager::of_this_process();
-        let listeners = Listeners::bind(&config).map_err(|error| Failure::other(error.to_string()))?;
+        let (config, listeners) = tokio::select! {
+            bound = bind(config) => bound?,
+            () = &mut stop => return Ok(()),
+        };
         manager.send_status(&format!("opening {}", config.data_dir.display())).await;
         let stopping = async {
-            stop.first().await;
+            stop.await;
             manager.report_stopping().await;
         };
         let manager = &manager;
@@ -50,6 +53,15 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
             .await
             .map_err(|error| Failure::other(error.to_string()))
     })
+}
+
+/// Binds the ports on a detached thread, so that a hanging lookup of a listen address does not delay the exit.
+async fn bind(config: ServeConfig) -> Result<(ServeConfig, Listeners), Failure> {
+    let (sender, bound) = tokio::sync::oneshot::channel();
+    std::thread::Builder::new()
+        .spawn(move || drop(sender.send(Listeners::bind(&config).map(|listeners| (config, listeners)))))
+        .map_err(|error| Failure::other(format!("cannot start a thread: {error}")))?;
+    bound.await.expect("binding does not panic").map_err(|error| Failure::other(error.to_string()))
 }
 
 /// Allows the process as many open files as its hard limit does. With a lower limit a node serves fewer clients.
