@@ -1,0 +1,23 @@
+# shellcheck shell=bash
+# Links the debug build statically, without compiling anything but its last crate.
+# Sourced. Expects the repository as the current directory.
+#
+# scripts/build-static is too slow for this. It selects a single package, which changes the features of the dependencies
+# and recompiles them. It also replaces target/debug/holdfast, which other tests are running.
+
+# Writes the binary to FILE. SCRATCH is an empty directory on the same file system as cargo's target directory.
+link_static() {
+  local file=$1 scratch=$2 built=${CARGO_TARGET_DIR:-target}/debug
+  mkdir "$scratch/debug" "$scratch/debug/deps"
+  # Another build may be removing files. Cargo rebuilds whatever is missing.
+  cp --archive "$built/.fingerprint" "$built/build" "$scratch/debug" || true
+  cp --archive --link "$built"/deps/lib*.{rlib,rmeta,so} "$scratch/debug/deps" || true
+  cat >"$scratch/rustc-wrapper" <<'TEXT'
+#!/bin/sh
+[ "${CARGO_BIN_NAME:-}" != holdfast ] || set -- "$@" -C target-feature=+crt-static
+exec "$@"
+TEXT
+  chmod +x "$scratch/rustc-wrapper"
+  CARGO_TARGET_DIR=$scratch RUSTC_WRAPPER=$scratch/rustc-wrapper cargo build --locked --bin holdfast
+  mv "$scratch/debug/holdfast" "$file"
+}
