@@ -3,7 +3,17 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::policy::{Policy, Quotas};
+use crate::policy::{Policy, Quotas, Right};
+use crate::rules::{Baseline, Need, Rules};
+
+/// What a [`Baseline`] can allow, as a statement and as the request that tests for it.
+const DEFAULTS: [(&str, Need<'static>); 5] = [
+    (r#"read "*""#, Need::Prefix(Right::Read, "")),
+    (r#"hold "*""#, Need::Prefix(Right::Hold, "")),
+    (r#"operate "*""#, Need::Prefix(Right::Operate, "")),
+    ("admin", Need::Admin),
+    ("metrics", Need::Metrics),
+];
 
 /// A statement that appears in only one of two policies, such as `[billing] hold "jobs/*"`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +41,30 @@ pub fn diff(old: Option<&Policy>, new: &Policy) -> Vec<Change> {
         false => Change::Removed(statement.clone()),
     };
     old.symmetric_difference(&new).map(change).collect()
+}
+
+/// The default permissions that are removed when enforcement starts, or that return when it stops.
+///
+/// No policy states these permissions, so [`diff`] cannot show them. Those that `[anybody]` keeps are left out.
+pub fn diff_defaults(baseline: Baseline, old: Option<&Policy>, new: &Policy) -> Vec<Change> {
+    if old.is_some_and(Policy::is_enforced) == new.is_enforced() {
+        return Vec::new();
+    }
+    let clients = match baseline {
+        Baseline::Open => "every client",
+        Baseline::Proven => "every client certificate or key",
+    };
+    let (before, after) =
+        (Rules { baseline, policy: old.cloned() }, Rules { baseline, policy: Some(new.clone()) });
+    let change = |(permission, need): (&str, Need<'_>)| {
+        let statement = format!("default for {clients}: {permission}");
+        match (before.unlisted_client().may(need), after.unlisted_client().may(need)) {
+            (true, false) => Some(Change::Removed(statement)),
+            (false, true) => Some(Change::Added(statement)),
+            (true, true) | (false, false) => None,
+        }
+    };
+    DEFAULTS.into_iter().filter_map(change).collect()
 }
 
 fn statements(policy: &Policy) -> BTreeSet<String> {
@@ -75,6 +109,34 @@ mod tests {
         let new = parse("# New\n[a]\nadmin = ['*']\nhold = ['y', 'x', 'z*']\nmost.waits = 2").unwrap();
         let lines: Vec<_> = diff(Some(&old), &new).iter().map(Change::to_string).collect();
         assert_eq!(lines, [r#"+ [a] hold "z*""#, "+ [a] most.waits = 2", r#"- [a] read "r""#]);
+    }
+
+    fn defaults(baseline: Baseline, old: Option<&str>, new: &str) -> Vec<String> {
+        let old = old.map(|text| parse(text).unwrap());
+        diff_defaults(baseline, old.as_ref(), &parse(new).unwrap()).iter().map(Change::to_string).collect()
+    }
+
+    #[test]
+    fn enforcing_a_policy_removes_the_default_permissions() {
+        let removed = [r#"read "*""#, r#"hold "*""#, "metrics"]
+            .map(|permission| format!("- default for every client certificate or key: {permission}"));
+        for old in [None, Some("enforce = false")] {
+            assert_eq!(defaults(Baseline::Proven, old, "[a]\nhold = ['*']"), removed);
+        }
+        assert_eq!(
+            defaults(Baseline::Open, None, "[anybody]\nhold = ['*']\nmetrics = true"),
+            [r#"- default for every client: operate "*""#, "- default for every client: admin"]
+        );
+    }
+
+    #[test]
+    fn the_default_permissions_change_only_when_enforcement_does() {
+        assert!(defaults(Baseline::Proven, None, "enforce = false").is_empty());
+        assert!(defaults(Baseline::Proven, Some("[anybody]\nmetrics = true"), "[b]").is_empty());
+        assert_eq!(
+            defaults(Baseline::Proven, Some("[anybody]\nread = ['*']\nmetrics = true"), "enforce = false"),
+            [r#"+ default for every client certificate or key: hold "*""#]
+        );
     }
 
     #[test]

@@ -22,7 +22,7 @@ mod token_rule;
 
 pub use bucket::TokenBucket;
 pub use credentials::{Certificate, Credentials, Role};
-pub use diff::{Change, diff};
+pub use diff::{Change, diff, diff_defaults};
 pub use issuer_key::{IssuerKey, KeySetError};
 pub use key::{ApiKey, KeyHash, basic_password, bearer_secret};
 pub use parse::{TEXT_LEN_MAX, TextError, parse};

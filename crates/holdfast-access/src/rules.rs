@@ -110,6 +110,11 @@ impl Rules {
         Principal { rules: self, kind }
     }
 
+    /// A client with a valid certificate that the policy does not list.
+    pub(crate) fn unlisted_client(&self) -> Principal<'_> {
+        Principal { rules: self, kind: Kind::Unlisted("") }
+    }
+
     /// Whether a policy is set and enforced.
     pub fn enforces_text(&self) -> bool {
         self.policy.as_ref().is_some_and(Policy::is_enforced)

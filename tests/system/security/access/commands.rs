@@ -2,7 +2,9 @@
 
 use std::process::Command;
 
-use holdfast_tests::{Cluster, LoopbackHost, holdfast};
+use holdfast_tests::{Cluster, LoopbackHost, Setup, holdfast};
+
+use super::secured::Secured;
 
 const PAGE: &str = include_str!("../../../../docs/operate/security.md");
 
@@ -42,13 +44,54 @@ fn the_security_quick_start_prints_what_the_page_shows() {
 }
 
 #[tokio::test]
+async fn diff_and_apply_show_when_the_default_permissions_are_removed_or_return() {
+    let secured = Secured::start(Setup::nodes(1), &[]).await;
+    let certs = secured.certs("olga");
+    let variables = [("HOLDFAST_ENDPOINTS", &*secured.olga.url), ("HOLDFAST_CERTS", certs.to_str().unwrap())];
+    let access = |policy: &str, command: &str| {
+        shell(&format!("echo '{policy}' | holdfast access {command} -"), &variables)
+    };
+    let hold = r#"default for every client certificate or key: hold "*""#;
+    for (policy, command, sign) in [
+        ("[ops]", "diff", Some('-')),
+        ("enforce = false", "apply", None),
+        ("[ops]", "apply", Some('-')),
+        ("[billing]", "apply", None),
+        ("enforce = false", "apply", Some('+')),
+    ] {
+        let (stdout, stderr) = access(policy, command);
+        let shown = stdout.lines().find(|line| line.ends_with(hold)).and_then(|line| line.chars().next());
+        assert_eq!((shown, stderr.contains("warning")), (sign, sign.is_some()), "{policy}: {stdout}{stderr}");
+    }
+    let (stdout, stderr) = access("[ops]", "apply --json");
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&stdout).unwrap()["revision"], 5);
+    assert!(stderr.contains(&format!("- {hold}")) && stderr.contains("warning"), "{stderr}");
+}
+
+#[tokio::test]
+async fn the_steps_for_the_first_policy_find_the_existing_clients() {
+    let Some(_) = test_support::require_program("openssl") else { return };
+    let secured = Secured::start(Setup::nodes(1), &[]).await;
+    secured.apply("enforce = false").await;
+    secured.certs("holdfast-metrics");
+    secured.certificate("billing").get("/v1/locks/invoices").await.ok();
+    let steps = blocks(PAGE.split("\n## ").nth(2).unwrap(), "sh")
+        .replace("https://n1.example:7101", &secured.olga.url);
+    let script = format!("cd '{}'/..\n{steps}", secured.certs("olga").display());
+    let (stdout, _) = shell(&script, &[("no_proxy", "*")]);
+    assert!(stdout.starts_with("billing\nholdfast-metrics\n"), "{stdout}");
+    assert!(stdout.contains(r#"holdfast_access_would_refuse_total{caller="billing""#), "{stdout}");
+}
+
+#[tokio::test]
 async fn without_tls_a_policy_must_keep_its_author_admin() {
     let cluster = Cluster::start(1).await;
     let script = r#"
         holdfast access key ops > made
         printf '\357\273\277[ops]\r\nkeys = ["%s"]\r\nadmin = true\r\n' "$(tail -1 made)" > text
         holdfast access apply text || echo refused
-        holdfast access diff text --check > /dev/null || echo differs
+        holdfast access diff text --check > changes || echo differs
+        grep -qx -e '- default for every client: admin' changes
         head -1 made > key
         export HOLDFAST_API_KEY_FILE=key
         holdfast access apply text | tail -1

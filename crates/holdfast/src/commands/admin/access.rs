@@ -12,8 +12,15 @@ use holdfast_client::api::{AccessApplied, AccessText, parse_lock_name};
 
 use crate::api::{ClientArgs, OutputArgs, answer, client};
 use crate::output;
-use crate::output::exit::{Failure, OTHER};
+use crate::output::exit::{Failure, OTHER, note};
 use crate::process::runtime;
+
+const DEFAULTS_REMOVED: &str = "warning: enforcing this policy removes the default permissions. Applications and Prometheus \
+     are denied whatever the policy does not grant them, and holders lose the locks that they can no longer renew. To keep \
+     the defaults until the policy lists every client, apply it with `enforce = false` as its first line. See \
+     docs/operate/security.md#apply-the-first-policy";
+const DEFAULTS_RETURN: &str = "warning: with `enforce = false`, the default permissions apply again. Every client \
+     certificate or key can acquire every lock, and everyone has full access to a node that accepts connections without TLS";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AccessCommand {
@@ -117,12 +124,15 @@ fn show(args: &ShowAccessArgs) -> Result<(), Failure> {
 fn diff(args: &DiffAccessArgs) -> Result<(), Failure> {
     let (_, policy) = read(&args.file)?;
     let current = fetch(&args.client)?;
-    let changes = holdfast_access::diff(policy_of(&current)?.as_ref(), &policy);
+    let old = policy_of(&current)?;
+    let changes = holdfast_access::diff(old.as_ref(), &policy);
     if changes.is_empty() {
         return output::line_on_stderr(&format!("the same permissions as revision {}", current.revision));
     }
     output::line_on_stderr(&format!("compared with revision {}", current.revision))?;
-    output::line(&lines(&changes))?;
+    let defaults = changed_defaults(&args.client, old.as_ref(), &policy);
+    output::line(&(lines(&defaults) + &lines(&changes)))?;
+    warn_of_defaults(&defaults);
     if args.check { Err(Failure::already_written(OTHER)) } else { Ok(()) }
 }
 
@@ -135,12 +145,15 @@ fn apply(args: &ApplyAccessArgs) -> Result<(), Failure> {
     let replaces =
         if is_unchanged { current.revision - 1 } else { args.replaces.unwrap_or(current.revision) };
     // A policy that this program cannot read must stay replaceable.
-    let changes = holdfast_access::diff(policy_of(&current).ok().flatten().as_ref(), &policy);
+    let old = policy_of(&current).ok();
+    let defaults =
+        old.as_ref().map(|old| changed_defaults(&args.client, old.as_ref(), &policy)).unwrap_or_default();
+    let changes = lines(&defaults) + &lines(&holdfast_access::diff(old.flatten().as_ref(), &policy));
     let client = client(&args.client)?;
     answer(client.apply_access(&text, replaces), &args.output, |applied: &AccessApplied| {
         let mut report = match is_unchanged {
             true => format!("revision {} already has this policy", applied.revision),
-            false => format!("{}revision {} replaces revision {replaces}", lines(&changes), applied.revision),
+            false => format!("{changes}revision {} replaces revision {replaces}", applied.revision),
         };
         for node in &applied.not_confirmed {
             report += &format!(
@@ -148,7 +161,32 @@ fn apply(args: &ApplyAccessArgs) -> Result<(), Failure> {
             );
         }
         report
-    })
+    })?;
+    // The policy is applied, so a failed write to standard error must not change the exit status.
+    if args.output.json && !defaults.is_empty() {
+        let _ = output::line_on_stderr(lines(&defaults).trim_end());
+    }
+    warn_of_defaults(&defaults);
+    Ok(())
+}
+
+/// The default permissions that `new` removes or brings back.
+fn changed_defaults(args: &ClientArgs, old: Option<&Policy>, new: &Policy) -> Vec<Change> {
+    if old.is_some_and(Policy::is_enforced) == new.is_enforced() {
+        return Vec::new();
+    }
+    // A node reveals its baseline only while it enforces no policy. `Proven` has the defaults that every node has.
+    let who = || runtime::for_client().ok()?.block_on(client(args).ok()?.whoami()).ok();
+    let baseline = if who().is_some_and(|who| !who.enforced) { Baseline::Open } else { Baseline::Proven };
+    holdfast_access::diff_defaults(baseline, old, new)
+}
+
+fn warn_of_defaults(changes: &[Change]) {
+    match changes.first() {
+        Some(Change::Removed(_)) => note(DEFAULTS_REMOVED),
+        Some(Change::Added(_)) => note(DEFAULTS_RETURN),
+        None => {}
+    }
 }
 
 fn try_right(args: &TryAccessArgs) -> Result<(), Failure> {
@@ -197,7 +235,9 @@ fn key(args: &KeyArgs) -> Result<(), Failure> {
     output::line(&format!("{}\n{}", key.expose(), key.hash()))?;
     output::line_on_stderr(&format!(
         "The first line is the key. It will not be shown again, so save it in a file for --api-key-file.\n\
-         The second line is its hash: add it to `keys` in the section [{}] of the access policy.",
+         The second line is its hash: add it to `keys` in the section [{}] of the access policy.\n\
+         If the cluster has no policy yet, start the file with the line `enforce = false`. Otherwise, applying it denies\n\
+         every client that it does not list. See docs/operate/security.md#apply-the-first-policy",
         args.name
     ))
 }
