@@ -16,7 +16,10 @@ pub enum ServeError {
         source: io::Error,
     },
     /// The audit log cannot be opened.
-    #[error("cannot open the audit log (--audit-file): {0}. Specify a file that the node can read and write")]
+    #[error(
+        "cannot open the audit log (--audit-file): {0}. Specify a file that the node can read and write. Under systemd, \
+         also add its directory to the unit's ReadWritePaths= (systemctl edit holdfast)"
+    )]
     Audit(io::Error),
     /// The replica did not start.
     #[error(transparent)]

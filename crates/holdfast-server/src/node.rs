@@ -323,7 +323,8 @@ fn opening_ports(transport: &Arc<Transport>, trusted_proxies: Vec<IpNet>) -> Por
 
 /// How long to keep clients waiting at startup. It is shorter after a restart, when they have leases to renew elsewhere.
 fn opening_grace(data_dir: &Path) -> Duration {
-    let is_restart = data_dir.read_dir().is_ok_and(|mut files| files.next().is_some());
+    // A new ext4 volume already has a directory, lost+found.
+    let is_restart = data_dir.read_dir().is_ok_and(|files| files.flatten().any(|file| file.path().is_file()));
     Duration::from_millis(if is_restart { 100 } else { 1_000 })
 }
 

@@ -21,6 +21,8 @@ use crate::storage::disk::{FolderDisk, OpenFolderError};
 const RESTORE_VERSION: u32 = 2;
 /// The disk space that a node needs in addition to the state, in bytes.
 const SPARE_BYTES: u64 = 16 << 20;
+/// The root of an ext4 file system has this directory even when it is new.
+const LOST_AND_FOUND: &str = "lost+found";
 
 /// The options of a restore.
 #[derive(Clone, Debug)]
@@ -99,8 +101,9 @@ pub enum RestoreError {
     NotListed(NodeId),
     /// The data directory is not empty.
     #[error(
-        "the data directory {} is not empty: it contains {found:?}. Specify an empty or new directory. If \
-         an interrupted restore left these files, delete them first",
+        "the data directory {} is not empty: it contains {found:?}. Specify an empty or new directory, or \
+         stop the node and move its files aside. If an interrupted restore left these files, delete them first. See \
+         docs/operate/data-directory.md#empty-a-data-directory",
         .folder.display()
     )]
     NotEmpty {
@@ -213,16 +216,19 @@ fn reseed<R: Runtime>(
 }
 
 fn check_empty(folder: &Path) -> Result<(), RestoreError> {
-    let io = |source| RestoreError::Io { folder: folder.to_owned(), source };
-    match fs::read_dir(folder).map(|mut entries| entries.next()) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(io(error)),
-        Ok(None) => Ok(()),
-        Ok(Some(entry)) => {
-            let found = entry.map_err(io)?.file_name().to_string_lossy().into_owned();
-            Err(RestoreError::NotEmpty { folder: folder.to_owned(), found })
+    let unreadable = |source| OpenFolderError::Io { folder: folder.to_owned(), source };
+    let entries = match fs::read_dir(folder) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(unreadable)?,
+    };
+    for entry in entries {
+        let name = entry.map_err(unreadable)?.file_name();
+        if name != LOST_AND_FOUND {
+            let found = name.to_string_lossy().into_owned();
+            return Err(RestoreError::NotEmpty { folder: folder.to_owned(), found });
         }
     }
+    Ok(())
 }
 
 /// Returns the backup's header, its length in bytes, and its table.

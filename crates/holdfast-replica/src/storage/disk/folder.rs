@@ -25,13 +25,33 @@ pub enum OpenFolderError {
     #[error("the data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
     /// It cannot be created, locked or synced.
-    #[error("the data directory {} cannot be opened: {source}", .folder.display())]
+    #[error("the data directory {} cannot be opened: {source}{}", .folder.display(), remedy(.folder, .source))]
     Io {
         /// The data directory asked for.
         folder: PathBuf,
         /// The underlying error.
         source: io::Error,
     },
+}
+
+/// What to do about the two errors that a new disk causes under the packaged systemd unit.
+fn remedy(folder: &Path, error: &io::Error) -> String {
+    let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+    let path = absolute.display();
+    let advice = match error.kind() {
+        io::ErrorKind::ReadOnlyFilesystem => format!(
+            "Under systemd, the unit's sandbox makes the directory read-only: create the directory, run `systemctl edit \
+             holdfast`, and add `ReadWritePaths={path}` under [Service]. Otherwise, check that its file system is \
+             mounted read-write"
+        ),
+        io::ErrorKind::PermissionDenied => format!(
+            "If the directory is on its own disk, check that the disk is mounted. The user that opens it must own the \
+             directory and its files. For the packaged service, run `chown -R holdfast:holdfast {path}`, and run other \
+             commands on the directory as root"
+        ),
+        _ => return String::new(),
+    };
+    format!(". {advice}. See docs/operate/data-directory.md")
 }
 
 /// The files of one data directory, which no other process may use at the same time.
