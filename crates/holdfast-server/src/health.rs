@@ -203,11 +203,29 @@ fn log_changes(node_id: u64, before: &Problems, now: &Problems) {
             tracing::warn!(node_id, about, "{kind}: {detail}");
         }
     }
-    for check in before.keys().filter(|key| !now.contains_key(*key)) {
-        let message =
-            if check.severity() == Severity::Unready { "readiness check passed" } else { "warning cleared" };
-        tracing::info!(node_id, about = check.subject(), "{message}");
+    for (about, message) in resolved(before, now) {
+        tracing::info!(node_id, about, "{message}");
     }
+}
+
+/// The subject and log message of each problem that is over.
+///
+/// A warning is not over while another stage of the same problem fails, as when a nearly full disk fills up.
+fn resolved(before: &Problems, now: &Problems) -> Vec<(&'static str, &'static str)> {
+    let ended = before.keys().filter(|check| !now.contains_key(*check));
+    let message = |check: &CheckKind| {
+        if check.severity() == Severity::Unready {
+            return Some((check.subject(), "readiness check passed"));
+        }
+        let continues = now.keys().any(|other| is_later_stage(*check, *other));
+        (!continues).then(|| (check.subject(), "warning cleared"))
+    };
+    ended.filter_map(message).collect()
+}
+
+/// Whether the problem that `earlier` reported continues as `later`.
+fn is_later_stage(earlier: CheckKind, later: CheckKind) -> bool {
+    earlier.subject() == later.subject() || (earlier, later) == (CheckKind::Syncs, CheckKind::DiskHangs)
 }
 
 #[cfg(test)]
@@ -254,6 +272,26 @@ mod tests {
             about(&monitor, &clients, &peers, now + WARNING_DURATION).is_empty(),
             "idle clients cause no warning"
         );
+    }
+
+    #[test]
+    fn a_warning_is_cleared_only_when_its_problem_is_over() {
+        use CheckKind::{
+            CertificateEnding, CertificateExpired, Certificates, Disk, DiskFull, DiskHangs, Syncs,
+        };
+        let problems =
+            |checks: &[CheckKind]| checks.iter().map(|check| (*check, String::new())).collect::<Problems>();
+        let logged = |before: &[CheckKind], now: &[CheckKind]| resolved(&problems(before), &problems(now));
+        for (before, now) in [
+            (Certificates, CertificateEnding),
+            (CertificateEnding, CertificateExpired),
+            (Disk, DiskFull),
+            (Syncs, DiskHangs),
+        ] {
+            assert!(logged(&[before], &[now]).is_empty(), "{before:?} became {now:?}");
+        }
+        assert_eq!(logged(&[CertificateExpired], &[Disk]), [("certificates", "warning cleared")]);
+        assert_eq!(logged(&[DiskFull], &[Disk]), [("disk", "readiness check passed")]);
     }
 
     #[test]
