@@ -209,8 +209,7 @@ pub(crate) fn with_caller(owner: &str, caller: Option<&str>) -> String {
 }
 
 fn holder_line(holder: &Holder) -> String {
-    let Holder { owner, fence, ttl_ms, expires_in_ms, held_ms, mode, permits, session, metadata, .. } =
-        holder;
+    let Holder { owner, fence, held_ms, mode, permits, session, metadata, .. } = holder;
     let owner = with_caller(owner, holder.caller.as_deref());
     let share = match (mode, permits) {
         (Mode::Shared, _) => ", shared".to_owned(),
@@ -221,16 +220,20 @@ fn holder_line(holder: &Holder) -> String {
     let slots = in_slots(&holder.slots);
     let session = session.as_ref().map(|id| format!(", in session {id}")).unwrap_or_default();
     let held = text(*held_ms);
-    let left = match never_expires(holder) {
-        true => NO_TTL.into(),
-        false => format!("{} of {} left", text(*expires_in_ms), text(*ttl_ms)),
-    };
-    let metadata = metadata_text(metadata);
+    let (left, metadata) = (time_left(holder), metadata_text(metadata));
+    format!("{owner}, fence {fence}{share}{slots}{session}, held for {held}, {left}{metadata}")
+}
+
+/// When a hold ends. After a release, only its minimum hold counts, which is unrelated to the TTL.
+fn time_left(holder: &Holder) -> String {
+    let left = text(holder.expires_in_ms);
+    if holder.releasing {
+        return format!("released, {left} left of its minimum hold");
+    }
+    let lease =
+        if never_expires(holder) { NO_TTL.into() } else { format!("{left} of {} left", text(holder.ttl_ms)) };
     let at_most = holder.max_left_ms.map(|ms| format!(", {} at most", text(ms))).unwrap_or_default();
-    let releasing = if holder.releasing { ", released" } else { "" };
-    format!(
-        "{owner}, fence {fence}{share}{slots}{session}, held for {held}, {left}{at_most}{releasing}{metadata}"
-    )
+    format!("{lease}{at_most}")
 }
 
 /// The API has no lease without an end, so it gives the longest one to a Redis key without a TTL.
@@ -498,6 +501,16 @@ mod tests {
         );
         cluster.upgrade = None;
         assert_eq!(cluster_version(&cluster), "1");
+    }
+
+    #[test]
+    fn a_minimum_hold_is_not_shown_as_a_part_of_the_ttl() {
+        let json = r#"{"owner":"cron","fence":7,"ttl_ms":60000,"expires_in_ms":59000,"held_ms":1000,
+            "mode":"exclusive","metadata":{},"max_left_ms":7199000}"#;
+        let holder: Holder = serde_json::from_str(json).unwrap();
+        assert_eq!(time_left(&holder), "59s of 1m left, 1h59m at most");
+        let released = Holder { releasing: true, expires_in_ms: 3_599_000, ..holder };
+        assert_eq!(time_left(&released), "released, 59m59s left of its minimum hold");
     }
 
     #[test]

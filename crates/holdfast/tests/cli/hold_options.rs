@@ -130,6 +130,9 @@ async fn get_shows_a_delay_and_the_rest_of_the_maximum_hold() {
         "name": "db", "state": "held", "queue": [], "queue_length": 0, "seq": 4, "delay_ms": 2_500,
         "holders": [{
             "owner": "a", "fence": 3, "ttl_ms": 30_000, "expires_in_ms": 5_000, "held_ms": 10_000, "metadata": {},
+            "max_left_ms": 5_000,
+        }, {
+            "owner": "b", "fence": 4, "ttl_ms": 30_000, "expires_in_ms": 5_000, "held_ms": 10_000, "metadata": {},
             "max_left_ms": 5_000, "releasing": true,
         }],
     });
@@ -137,7 +140,7 @@ async fn get_shows_a_delay_and_the_rest_of_the_maximum_hold() {
     let mut command = holdfast(&fake.url());
     command.args(["get", "db"]);
     let text = String::from_utf8(run(command).await.stdout).unwrap();
-    for part in ["blocked for 2.5s", "5s of 30s left, 5s at most, released"] {
+    for part in ["blocked for 2.5s", "5s of 30s left, 5s at most", "released, 5s left of its minimum hold"] {
         assert!(text.contains(part), "{text}");
     }
 }
