@@ -1,11 +1,14 @@
 //! The view: from the model to the cells of a screen, and to plain text.
 
+mod columns;
+
 use holdfast_api::latest::{LockSummary, LockTotals};
 use ratatui_core::buffer::Buffer;
 use ratatui_core::layout::Rect;
 use ratatui_core::style::{Color, Modifier, Style};
 use ratatui_core::text::Span;
 
+use self::columns::{NameAndOwner, widest};
 use super::model::{FsyncTime, Model, Order, Rate};
 use crate::output::{contention, duration};
 
@@ -249,7 +252,8 @@ impl Page<'_> {
         if groups.is_empty() {
             return;
         }
-        let widths = [28, 9, 9, 10];
+        let names = widest(groups.iter().map(|(name, ..)| name));
+        let widths = [names.min(self.area.width.saturating_sub(31)).max(28), 9, 9, 10];
         self.heading(&["GROUP", "HOLDS", "WAITING", "ENDINGS/S"], &widths);
         let shown = if self.area.height < HIGH { GROUPS_MAX } else { usize::MAX };
         for (name, holds, waiting, endings) in groups.iter().take(shown) {
@@ -266,9 +270,10 @@ impl Page<'_> {
         }
     }
 
-    /// Names take what the other columns leave.
-    fn name_width(&self, others: u16) -> u16 {
-        self.area.width.saturating_sub(others).max(8)
+    /// Lock names and owners share what the other columns leave.
+    fn share<'a>(&self, others: u16, locks: impl Iterator<Item = &'a LockSummary>) -> NameAndOwner {
+        let rows: Vec<_> = locks.map(|lock| (&lock.name, contention::holder(lock))).collect();
+        NameAndOwner::share(self.area.width.saturating_sub(others), &rows)
     }
 
     fn held(&mut self, model: &Model, entries: u16) {
@@ -278,7 +283,8 @@ impl Page<'_> {
             Order::Left => "LEAST LEFT",
             Order::Name => "HELD, BY NAME",
         };
-        let widths = [self.name_width(54), 20, 16, 7, 7];
+        let shared = self.share(34, held.iter().copied());
+        let widths = [shared.name, shared.owner, 16, 7, 7];
         self.heading(&[by, "OWNER", "FENCE", "HELD", "LEFT"], &widths);
         let end = usize::from(entries).max(1);
         let from = model.selected.map_or(0, |at| (at + 1).saturating_sub(end));
@@ -287,8 +293,8 @@ impl Page<'_> {
             if model.selected == Some(at) {
                 style = style.add_modifier(Modifier::REVERSED);
             }
-            let [owner, fence, held, left] = holding(lock);
-            self.row(&[&lock.name, &owner, &fence, &held, &left], &widths, style);
+            let [fence, held, left] = holding(lock);
+            self.row(&[&lock.name, &shared.holder_cell(lock), &fence, &held, &left], &widths, style);
         }
         if held.is_empty() && entries > 0 {
             let why = match model.overview().map(|overview| overview.totals.held) {
@@ -302,7 +308,8 @@ impl Page<'_> {
     }
 
     fn contended(&mut self, model: &Model, lines: u16) {
-        let widths = [self.name_width(58), 7, 7, 11, 8, 20];
+        let shared = self.share(38, model.overview().into_iter().flat_map(|overview| &overview.contended));
+        let widths = [shared.name, 7, 7, 11, 8, shared.owner];
         self.heading(&[&["MOST CONTENDED"][..], &contention::HEADINGS].concat(), &widths);
         match model.overview() {
             Ok(overview) => {
@@ -312,7 +319,9 @@ impl Page<'_> {
                 let shown = (0..=overview.contended.len()).rfind(|shown| fits(*shown)).unwrap_or(0);
                 for lock in &overview.contended[..shown] {
                     let style = if lock.stuck { Style::new().fg(Color::Red) } else { Style::new() };
-                    self.row(&contention::cells(lock).each_ref().map(String::as_str), &widths, style);
+                    let [name, waiting, refused, no_progress, held_for, _] = contention::cells(lock);
+                    let holder = shared.holder_cell(lock);
+                    self.row(&[&name, &waiting, &refused, &no_progress, &held_for, &holder], &widths, style);
                 }
                 if let Some(verdict) = contention::verdict(overview, shown) {
                     self.text(&verdict, Style::new().add_modifier(Modifier::DIM));
@@ -325,11 +334,14 @@ impl Page<'_> {
 
     /// Events fill the rest of the screen.
     fn events(&mut self, model: &Model) {
-        let widths = [9, 11, self.name_width(60), 20, 16];
+        let rows: Vec<_> = model.events.iter().map(|event| (&event.name, &event.owner)).collect();
+        let shared = NameAndOwner::share(self.area.width.saturating_sub(40), &rows);
+        let widths = [9, 11, shared.name, shared.owner, 16];
         self.heading(&["EVENT", "WHAT", "LOCK", "OWNER", "FENCE"], &widths);
         for event in model.events.iter().take(self.room().into()) {
             let fence = event.fence.map_or_else(|| "-".into(), |fence| fence.to_string());
-            let columns = [&*event.seq.to_string(), &event.kind, &event.name, &event.owner, &fence];
+            let owner = shared.owner_cell(&event.owner);
+            let columns = [&*event.seq.to_string(), &event.kind, &event.name, &owner, &fence];
             self.row(&columns, &widths, Style::new());
         }
     }
@@ -348,11 +360,11 @@ impl Page<'_> {
     }
 }
 
-/// The owner, fence, hold time and remaining time.
-fn holding(lock: &LockSummary) -> [String; 4] {
+/// The fence, hold time and remaining time.
+fn holding(lock: &LockSummary) -> [String; 3] {
     let Some(hold) = &lock.hold else { return Default::default() };
     let left = hold.expires_in_ms.map_or_else(|| "no TTL".into(), duration::text);
-    [contention::holder(lock), hold.fence.to_string(), duration::text(hold.held_ms), left]
+    [hold.fence.to_string(), duration::text(hold.held_ms), left]
 }
 
 /// Writes a string into a number of cells, and marks a truncation.

@@ -145,6 +145,31 @@ fn a_busy_cluster_fits_into_80_by_24_and_120_by_40() {
 }
 
 #[test]
+fn two_pods_of_one_deployment_can_be_told_apart() {
+    let pods = ["x2k4p", "q9w7z"].map(|pod| format!("billing-invoice-worker-7d9f8b6c5d-{pod}:1"));
+    let mut locks = [lock("jobs/nightly", &pods[0], 1, 1, 1), lock("jobs/weekly", &pods[1], 2, 1, 1)];
+    locks[0].hold.as_mut().unwrap().caller = Some("billing".into());
+    let mut model = model(&cluster(Some(1), "ok", &[]), &["other"], &overview(&locks));
+    for owner in pods.clone() {
+        let (kind, name) = ("acquired".into(), "jobs/nightly".into());
+        model.events.push_front(crate::commands::top::model::EventRow {
+            seq: 1,
+            kind,
+            name,
+            owner,
+            fence: None,
+        });
+    }
+    // Each pod is in the contended locks, the held locks and the events.
+    let (wide, narrow) = (frame(&model, 120, 40), frame(&model, 80, 40));
+    for (pod, end) in pods.iter().zip(["-x2k4p:1", "-q9w7z:1"]) {
+        assert_eq!(wide.matches(pod.as_str()).count(), 3, "{wide}");
+        assert_eq!(narrow.matches(end).count(), 3, "{narrow}");
+    }
+    assert_eq!(wide.matches("(caller billing)").count(), 2, "{wide}");
+}
+
+#[test]
 fn an_empty_cluster_says_that_nothing_is_held() {
     let model = model(&cluster(Some(1), "ok", &[]), &["other"], &overview(&[]));
     assert_looks_like(&model, 80, 24, "empty");
