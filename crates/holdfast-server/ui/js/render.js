@@ -69,6 +69,8 @@ export function render() {
   show('caller', callerView());
   show('problems', problemsView());
   byId('sign-in').hidden = !(state.isSigningIn || (state.rights && !mayRead()));
+  byId('certificate-help').hidden = location.protocol !== 'https:';
+  byId('first-policy-help').hidden = state.rights?.revision !== 0;
   for (const id of ['pages', 'board']) byId(id).hidden = !mayRead();
   byId('board').classList.toggle('stale', !isLive() && state.failure !== null);
   renderPage();

@@ -37,7 +37,9 @@ async fn the_console_shows_locks_and_buttons_by_the_callers_rights() {
     sign_in(&page, "stranger").await;
     page.shows("#key-error", &["key"]).await;
     sign_in(&page, "piet").await;
-    page.shows("header", &["certificates expire in 89d", "live", "as piet (view only)"]).await;
+    page.shows("header", &["live", "as piet (view only)"]).await;
+    page.go("page=cluster").await;
+    page.shows("#members", &["89d"]).await;
     page.shows_lock("single", &["caller billing", "together with jobs/1, 1 other lock"]).await;
     assert!(!page.text("body").await.contains("secret"));
     page.go("page=locks").await;
@@ -81,6 +83,34 @@ async fn the_console_shows_locks_and_buttons_by_the_callers_rights() {
     page.shows("#sign-in", &["API key"]).await;
     assert!(!page.text("body").await.contains("jobs/1"));
     page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn a_new_cluster_offers_both_ways_to_sign_in_and_keeps_its_header_on_one_line() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let secured = Secured::start(Setup::nodes(1), &[]).await;
+    let page = Browser::open(&secured.olga.url).await;
+    page.shows("#sign-in", &["browser certificate", "openssl pkcs12", "API key", "enforce = false"]).await;
+    let height = "document.querySelector('header').offsetHeight";
+
+    let operate =
+        "operate = ['billing/invoices/*', 'billing/payouts/*', 'reports/monthly/*', 'reports/weekly/*']";
+    secured.apply(&format!("enforce = false\n{}", section("oncall", operate))).await;
+    sign_in(&page, "oncall").await;
+    page.shows("header", &["leader: node 1", "live", "as oncall", "Sign out"]).await;
+    assert!(page.value(height).await.as_u64().unwrap() < 60, "the header has more than one line");
+    assert!(!page.overflows().await);
+
+    // WebDriver cannot select a client certificate, so this draws the header with the operator's real permissions.
+    let rights = secured.olga.get("/v1/whoami").await.ok();
+    let header = format!(
+        "Promise.all([import('/ui/js/state.js'), import('/ui/js/render.js')]).then(([{{ state }}, {{ render }}]) => {{
+            Object.assign(state, {{ key: null, rights: {rights} }});
+            render();
+            return document.querySelector('#caller').innerText;
+        }})"
+    );
+    assert_eq!(page.value(&header).await, "as olga (operate *)");
 }
 
 #[tokio::test]

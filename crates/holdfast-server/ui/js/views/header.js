@@ -25,7 +25,7 @@ export function healthWord() {
 export function healthView() {
   const { cluster, status } = state;
   if (!cluster) return [];
-  if (isUnreachable()) return [tag('bad', '? unknown'), h('span.details', ' no node is responding')];
+  if (isUnreachable()) return [tag('bad', '? unknown'), h('span.details', 'no node is responding')];
   const [tone, sign] = { ok: ['good', '✓'], degraded: ['warn', '!'] }[cluster.health.status] ?? ['bad', '✕'];
   const warnings = cluster.hints?.length ?? 0;
   const answering = cluster.members.filter((member) => member.version !== null);
@@ -34,14 +34,15 @@ export function healthView() {
     tone === 'good' && warnings > 0
       ? tag('warn', `! ok, with ${count(warnings, 'warning')}`)
       : tag(tone, t`${sign} ${foreign(healthWord())}`);
+  const store = storeTag();
+  // The most important come first, because the header leaves out those that do not fit on its line.
   const details = joined([
-    cluster.cluster_id && t`cluster ${foreign(cluster.cluster_id.slice(0, 8))}`,
     !hasNoLeader() && `leader: node ${cluster.leader_id}`,
     `${answering.length} of ${cluster.members.length} reachable`,
+    cluster.cluster_id && t`cluster ${foreign(cluster.cluster_id.slice(0, 8))}`,
     certificatesMs > 0 && `certificates expire in ${span(certificatesMs, 1)}`,
-    storeTag(),
   ]);
-  return [verdict, ' ', h('span.details', details)];
+  return [verdict, store && h('span.details', store), details.map((detail) => h('span.details', detail))];
 }
 
 export function freshnessView() {
@@ -56,8 +57,9 @@ export function callerView() {
   const { rights, key } = state;
   if (!rights || !(rights.enforced || rights.caller)) return [];
   const may = rights.operate.length > 0 ? t`operate ${joined(rights.operate.map(foreign), ', ')}` : 'view only';
-  return [
-    rights.caller && t`as ${h('b', foreign(rights.caller))} (${may}) `,
-    key ? button('Sign out', 'signOut') : mayRead() && button('Sign in', 'signIn'),
-  ];
+  const who = rights.caller && h('span', t`as ${h('b', foreign(rights.caller))} (${may})`);
+  if (key) return [who, button('Sign out', 'signOut')];
+  // A key can add nothing to a certificate that may already operate every lock.
+  if (!mayRead() || (rights.caller && rights.operate.includes('*'))) return [who];
+  return [who, button(rights.caller ? 'Use a key' : 'Sign in', 'signIn')];
 }

@@ -10,6 +10,12 @@ const next = (text) => h('p', h('b', 'What to do: '), text);
 const line = (subject, text) => h('li', h('b', subject), ' ', h('span', text));
 const silentMembers = () => state.cluster?.members.filter(({ version }) => version === null).map(({ id }) => id) ?? [];
 
+const usesTls = location.protocol === 'https:';
+
+/** The command that works in a shell on a node. With TLS, it uses the node's certificate, where the package installs it. */
+const statusOnNode = () =>
+  code(usesTls ? 'sudo holdfast cluster status --certs /etc/holdfast/certs' : 'holdfast cluster status');
+
 /** What to do about members that do not respond, or about a missing leader. */
 function advice({ members }) {
   const silent = silentMembers();
@@ -18,14 +24,14 @@ function advice({ members }) {
     return (
       silent.length > 0 &&
       next(
-        t`${repair}. If node ${silent[0]} is permanently lost, run ${code(`holdfast cluster remove ${silent[0]}`)} and add a new node.`,
+        t`${repair}. If node ${silent[0]} is permanently lost, run ${code(`holdfast cluster remove ${silent[0]}`)}${usesTls && ' with an operator certificate,'} and add a new node.`,
       )
     );
   }
   if (silent.length === 0) return next('wait a few seconds for the election. If no node wins, check the logs.');
   const majority = Math.floor(members.filter((member) => member.voter).length / 2) + 1;
   return next(
-    t`${repair}: a leader needs ${majority} voters. Run ${code('holdfast cluster status')} on those machines to see whether they are available.`,
+    t`${repair}: a leader needs ${majority} voters. Run ${statusOnNode()} on those machines to see whether they are available.`,
   );
 }
 
@@ -61,7 +67,7 @@ export function problemsView() {
       'bad',
       [line('Console', t`is out of date because no node is responding. Retrying ${joined(links, ', ')}.`)],
       next(
-        t`run ${code('holdfast cluster status')} on a node. If that works, check this browser's network connection. If not, start the nodes.`,
+        t`run ${statusOnNode()} on a node. If that works, check this browser's network connection. If not, start the nodes.`,
       ),
     );
   }
