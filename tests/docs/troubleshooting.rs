@@ -1,5 +1,6 @@
 //! Runs the commands of the troubleshooting page, and provokes the main errors that it quotes.
 
+use holdfast_api::latest::ErrorCode;
 use holdfast_tests::{Cluster, LoopbackHost, PATIENCE, Setup, eventually};
 use tempfile::TempDir;
 
@@ -51,6 +52,18 @@ fn assert_quoted(quote: &str, output: &str) {
     assert!(output.contains(quote), "`{quote}` is not in: {output}");
 }
 
+#[test]
+fn the_page_covers_every_error_code_and_readiness_check() {
+    let (page, checks) = (text(PAGE), text("docs/operate/health.md"));
+    let unready =
+        checks.lines().filter_map(|row| Some(row.strip_prefix("| `")?.split_once("` | unready |")?.0));
+    let mut quotes: Vec<_> = unready.map(|check| format!("`[-] {check}`")).collect();
+    assert!(!quotes.is_empty(), "the table of checks has another format");
+    quotes.extend(ErrorCode::ALL.iter().map(|code| format!("`{}`", code.as_str())));
+    quotes.retain(|quote| !page.contains(quote));
+    assert!(quotes.is_empty(), "the page has no entry for {quotes:?}");
+}
+
 #[tokio::test]
 async fn the_commands_diagnose_and_release_a_stuck_lock() {
     let cluster = Cluster::start(1).await;
@@ -66,9 +79,9 @@ async fn the_commands_diagnose_and_release_a_stuck_lock() {
 
     let page = text(PAGE).replace(SHOWN_FENCE, &grant["fence"].to_string());
     Terminal::new(user.endpoint.clone()).play(&page).unwrap();
-    let tls_block = block_of(PAGE, "sh", "--certs"); // The TLS test runs this one.
     let blocks = page.split("```sh\n").skip(1).map(|rest| rest.split_once("\n```").unwrap().0);
-    for block in blocks.filter(|block| *block != tls_block) {
+    // The TLS test runs the others.
+    for block in blocks.filter(|block| !block.contains("--certs")) {
         user.run(block);
     }
     user.gets("lease_forced", &format!("renew deploy --token {}", grant["token"]));
@@ -100,8 +113,10 @@ fn wrong_credentials_cause_the_quoted_errors() {
     ));
     node.start_with_variable("HOLDFAST_CERTS", user.directory.path().join("n1").to_str().unwrap());
     user.run("holdfast get deploy --certs billing"); // Waits until the node is ready.
-    assert!(user.run(&block_of(PAGE, "sh", "--certs")).contains("billing"));
-    user.gets("tls_required", "whoami");
+    assert!(user.run(&block_of(PAGE, "sh", "--certs billing")).contains("billing"));
+    user.gets("tls_required", "cluster status");
+    let on_a_node = block_of(PAGE, "sh", "sudo ").replace("sudo ", "").replace("/etc/holdfast/certs", "n1");
+    assert!(user.run(&on_a_node).contains("leader"));
     user.gets(
         "no certificate directory is configured",
         &format!("whoami --endpoints https://{}", user.endpoint),
@@ -136,6 +151,11 @@ async fn a_node_that_cannot_start_prints_the_quoted_errors() {
         "Address already in use",
         &format!("{serve} --listen {} --node-id 1 --data-dir new", user.endpoint),
     );
+
+    user.run("holdfast cluster backup locks.hfbackup; echo 'join = \"n1:7101\"' >joined.toml");
+    let restore = "restore locks.hfbackup --node-id 1";
+    user.gets("is not empty", &format!("{restore} --data-dir '{}'", node.data_dir().display()));
+    user.gets("cannot determine the members", &format!("{restore} --data-dir restored --config joined.toml"));
 
     let serve = format!("{serve} --listen {} --data-dir '{}'", free.client, node.data_dir().display());
     user.gets("is in use by another process", &format!("{serve} --node-id 1"));
