@@ -4,9 +4,11 @@ The machines run neither systemd nor an SSH server. The test skips the `systemct
 and `scp` is a local copy. tests/deploy/package covers the systemd unit.
 """
 
+import functools
 import re
 import shutil
 import subprocess
+import tempfile
 
 from machine import Machine
 from tutorial import HOLDFAST, REPOSITORY, Tutorial
@@ -24,6 +26,7 @@ class ProductionCluster(Tutorial):
     def test_the_cluster_is_deployed_backed_up_monitored_renewed_and_repaired(self) -> None:
         self.workstation = self.machine("workstation")
         self.nodes = {number: self.machine(f"n{number}.example") for number in (1, 2, 3)}
+        self.block("flowchart")
         self.build_package()
         self.workstation.run(SCP)
         self.workstation.run(self.block("certs ca"))
@@ -34,13 +37,13 @@ class ProductionCluster(Tutorial):
         self.back_up()
         self.monitor()
         self.renew()
+        self.open_console()
         self.replace_node(installation)
         self.assertEqual(self.blocks, [])
 
     def build_package(self) -> None:
         self.block("scripts/package")
-        options = ["--quick", "--binary", str(HOLDFAST), "--out", str(self.workstation.home / "target/package")]
-        subprocess.run([REPOSITORY / "scripts/package", *options], check=True, stdout=subprocess.DEVNULL)
+        shutil.copytree(built_package(), self.workstation.home / "target/package")
         shutil.copytree(REPOSITORY / "monitoring", self.workstation.home / "monitoring")
         self.workstation.run(self.block("dpkg-deb"))
 
@@ -54,6 +57,7 @@ class ProductionCluster(Tutorial):
             self.workstation.wait_until(f"curl -fsS --cacert ca.crt https://n{number}.example:7101/readyz")
         self.assertIn("leader", self.workstation.run(self.block("cluster status")))
         self.workstation.wait_until("holdfast cluster status --ready")
+        self.assertIn("leader", self.nodes[1].run("holdfast cluster status --certs /etc/holdfast/certs"))
         self.assertIn("billing holds the lock", self.workstation.run(self.block("certs client billing")))
 
     def back_up(self) -> None:
@@ -83,6 +87,11 @@ class ProductionCluster(Tutorial):
             node.run(install_certificate)
             self.workstation.wait_until(probe)
 
+    def open_console(self) -> None:
+        self.workstation.run(self.block("pkcs12").strip() + " -passout pass:secret")
+        browser = "curl -fsS --cacert ca.crt --cert-type P12 --cert admin.p12:secret https://n1.example:7101"
+        self.assertIn('"caller":"admin"', self.workstation.run(f"{browser}/v1/whoami"))
+
     def replace_node(self, installation: str) -> None:
         replacement = self.machine("n4.example")
         self.nodes[3].run("kill $!; wait")
@@ -92,6 +101,24 @@ class ProductionCluster(Tutorial):
         self.workstation.run(self.block("cluster add"))
         self.workstation.wait_until("holdfast cluster status --ready")
         self.assertIn("https://n4.example:7101", self.workstation.run("holdfast cluster status"))
+
+    def test_the_package_is_installed_and_purged_with_a_new_volume_as_its_data_directory(self) -> None:
+        node = self.machine("n1.example")
+        shutil.copytree(built_package(), node.home, dirs_exist_ok=True)
+        node.run("mkdir -p /var/lib/holdfast && mount -t tmpfs tmpfs /var/lib/holdfast")
+        node.run("mkdir -m 700 /var/lib/holdfast/lost+found && dpkg -i holdfast_*.deb")
+        node.run("test -s /etc/holdfast/certs/tls.crt")
+        node.run("mkdir /var/lib/holdfast/node-store && touch /var/lib/holdfast/identity.hf && dpkg --purge holdfast")
+        self.assertEqual(node.run("ls -A /var/lib/holdfast"), "lost+found\n")
+
+
+@functools.cache
+def built_package() -> str:
+    """Returns the directory with the package. `check` removes it together with the rest of TMPDIR."""
+    out = tempfile.mkdtemp()
+    options = ["--quick", "--binary", str(HOLDFAST), "--out", out]
+    subprocess.run([REPOSITORY / "scripts/package", *options], check=True, stdout=subprocess.DEVNULL)
+    return out
 
 
 def install(node: Machine, number: int, commands: str) -> None:
