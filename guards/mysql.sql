@@ -2,11 +2,16 @@
 --
 --   mariadb DATABASE < mysql.sql
 --
+-- For a migration tool, use mysql-migration.sql, which has the same statements without this client's commands.
+
 -- See docs/guide/fencing.md for usage and guarantees. A stale fencing token raises an error with SQLSTATE 'STALE'. The
 -- transaction stays open after the error, so roll it back.
+--
+-- The procedures run with the privileges of the account that installs them, and fail if that account is dropped.
 
 -- A routine keeps the SQL mode that it was created with. Strict mode rejects oversized values instead of truncating them.
 SET @mode_before = @@SESSION.sql_mode;
+
 SET SESSION sql_mode = 'STRICT_ALL_TABLES';
 
 -- The highest fence seen for each lock. Fences of different locks are not comparable. Names are binary because a collation
@@ -16,19 +21,20 @@ CREATE TABLE IF NOT EXISTS holdfast_fences (
     fence BIGINT NOT NULL CHECK (fence > 0)
 ) ENGINE = InnoDB;
 
--- Dropping a procedure would revoke the permissions to call it. So MariaDB replaces an existing one, and MySQL keeps it.
 DELIMITER //
 
 -- Fails if a higher fence has been seen for this lock. Call it first in the transaction:
 --
 --   START TRANSACTION;
 --   CALL holdfast_guard('nightly-invoices', 7);
---   … the writes …
+--   ... the writes ...
 --   COMMIT;
 --
 -- The lock's row stays locked until the transaction ends, so the writes either commit before a newer holder passes the guard,
 -- or do not commit at all. The caller's SQL mode may silently truncate a parameter. guarded_lock is therefore one character
 -- wider than its column, so that an oversized name still fails on insert.
+--
+-- Dropping a procedure would revoke the permissions to call it. So MariaDB replaces an existing one, and MySQL keeps it.
 CREATE /*M! OR REPLACE */ PROCEDURE /*!80029 IF NOT EXISTS */
 holdfast_guard(IN guarded_lock VARCHAR(513) CHARACTER SET utf8mb4, IN claimed BIGINT)
 MODIFIES SQL DATA
@@ -51,7 +57,8 @@ END//
 --     ALTER TABLE reports ADD COLUMN fence BIGINT NOT NULL DEFAULT 0;
 --     CREATE TRIGGER reports_fence BEFORE UPDATE ON reports FOR EACH ROW CALL holdfast_guard_row(OLD.fence, NEW.fence);
 --
--- Every update must set the fence. Without the trigger, check it in WHERE and treat zero *matched* rows as a rejection:
+-- Every update must set the fence. An ORM leaves out a column that it has not changed, and the trigger then accepts a stale
+-- write. With an ORM, or without the trigger, check the fence in WHERE and treat zero *matched* rows as a rejection:
 --
 --   UPDATE reports SET body = ?, fence = ? WHERE id = ? AND fence <= ?;
 --

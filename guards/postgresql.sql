@@ -2,9 +2,14 @@
 --
 --   psql -d DATABASE -f postgresql.sql
 --
--- See docs/guide/fencing.md for usage and guarantees. A stale fencing token raises an error with SQLSTATE 'STALE'.
+-- You can also use the file as a migration. See docs/guide/fencing.md for usage and guarantees. A stale fencing token raises
+-- an error with SQLSTATE 'STALE'.
+--
+-- The file is a single statement, so it is atomic with or without a surrounding transaction. That matters because
+-- CREATE OR REPLACE clears a function's search_path, and no caller may see the function before it is set again.
 
-BEGIN;
+DO $install$
+BEGIN
 
 -- The highest fence seen for each lock. Fences of different locks are not comparable.
 CREATE TABLE IF NOT EXISTS holdfast_fences (
@@ -16,7 +21,7 @@ CREATE TABLE IF NOT EXISTS holdfast_fences (
 --
 --   BEGIN;
 --   SELECT holdfast_guard('nightly-invoices', 7);
---   … the writes …
+--   ... the writes ...
 --   COMMIT;
 --
 -- The lock's row stays locked until the transaction ends, so the writes either commit before a newer holder passes the guard,
@@ -38,7 +43,6 @@ $$;
 
 -- Binds each guard to the table of its own schema, whatever the caller's search_path. This also repairs the guards that
 -- an older version of this file made in other schemas.
-DO $$
 DECLARE
     guard record;
 BEGIN
@@ -58,8 +62,7 @@ BEGIN
                 USING HINT = 'All writers of one lock must call the same guard: specify its schema in the call.';
         END IF;
     END LOOP;
-END
-$$;
+END;
 
 -- Alternative: store the fence in the protected row. Each row must belong to one lock and never be deleted.
 -- Give the table a column and a trigger (here, as an example, the table `reports`):
@@ -81,4 +84,5 @@ BEGIN
 END
 $$;
 
-COMMIT;
+END
+$install$;

@@ -2,10 +2,12 @@
 --
 --   sqlite3 FILE < sqlite.sql
 --
--- See docs/guide/fencing.md for usage and guarantees. A stale fencing token raises SQLITE_CONSTRAINT_TRIGGER with a message
--- that begins with `stale fence`. The transaction stays open after the error, so roll it back.
+-- You can also use the file as a migration. See docs/guide/fencing.md for usage and guarantees. A stale fencing token raises
+-- SQLITE_CONSTRAINT_TRIGGER with a message that begins with `stale fence`. The transaction stays open after the error, so
+-- roll it back. The sqlite3 shell continues after an error unless you pass -bail.
 
-BEGIN IMMEDIATE;
+-- The table must never exist without its trigger. A savepoint is atomic with or without a surrounding transaction.
+SAVEPOINT holdfast_install;
 
 -- The highest fence seen for each lock. Fences of different locks are not comparable.
 CREATE TABLE IF NOT EXISTS holdfast_fences (
@@ -18,7 +20,7 @@ CREATE TABLE IF NOT EXISTS holdfast_fences (
 --   BEGIN IMMEDIATE;
 --   INSERT INTO holdfast_fences (lock_name, fence) VALUES ('nightly-invoices', 7)
 --    ON CONFLICT (lock_name) DO UPDATE SET fence = excluded.fence;
---   … the writes …
+--   ... the writes ...
 --   COMMIT;
 --
 -- SQLite allows one write transaction at a time, so the writes either commit before a newer holder's transaction begins, or
@@ -36,8 +38,9 @@ END;
 --     CREATE TRIGGER reports_fence BEFORE UPDATE ON reports WHEN COALESCE(NEW.fence < OLD.fence, TRUE)
 --     BEGIN SELECT RAISE(ABORT, 'stale fence: a higher fence has been seen for this row'); END;
 --
--- Every update must set the fence. Without the trigger, check it in WHERE and treat zero updated rows as a rejection:
+-- Every update must set the fence. An ORM leaves out a column that it has not changed, and the trigger then accepts a stale
+-- write. With an ORM, or without the trigger, check the fence in WHERE and treat zero updated rows as a rejection:
 --
---   UPDATE reports SET body = ?1, fence = ?2 WHERE id = ?3 AND fence <= ?2;
+--   UPDATE reports SET body = ?1, fence = ?2 WHERE id = ?3 AND fence <= ?2
 
-COMMIT;
+RELEASE holdfast_install;
