@@ -3,7 +3,7 @@
 --   psql -d DATABASE -f postgresql.sql
 --
 -- You can also use the file as a migration. See docs/guide/fencing.md for usage and guarantees. A stale fencing token raises
--- an error with SQLSTATE 'STALE'.
+-- an error with SQLSTATE 'STALE', and an unguarded write to a protected table raises one with SQLSTATE 'GUARD'.
 --
 -- The file is a single statement, so it is atomic with or without a surrounding transaction. That matters because
 -- CREATE OR REPLACE clears a function's search_path, and no caller may see the function before it is set again.
@@ -41,28 +41,149 @@ BEGIN
 END
 $$;
 
--- Binds each guard to the table of its own schema, whatever the caller's search_path. This also repairs the guards that
--- an older version of this file made in other schemas.
+-- The check behind holdfast_protect. Returns true if this transaction has passed holdfast_guard for the lock whose name is
+-- lock_prefix followed by lock_suffix, and fails with SQLSTATE 'GUARD' otherwise. See docs/design/fencing.md.
+CREATE OR REPLACE FUNCTION holdfast_require_guard(written_table regclass, lock_prefix text, lock_suffix anyelement)
+RETURNS boolean LANGUAGE plpgsql
+-- A row must have the same lock name in every session. GMT is UTC, but does not need the time zone database.
+SET DateStyle = 'ISO' SET TimeZone = 'GMT' SET bytea_output = 'hex'
+-- A plan that is cached while holdfast_fences is small would otherwise scan the whole table for every written row.
+SET enable_seqscan = off
+AS $$
 DECLARE
-    guard record;
+    required_lock text := lock_prefix || lock_suffix::text;
+    own_xid bigint := pg_current_xact_id()::text::bigint;
+    fences oid;
+    distance bigint;
+    is_guarded boolean;
 BEGIN
-    FOR guard IN
-        SELECT nspname AS schema_name, pg_has_role(proowner, 'USAGE') AS is_ours
-        FROM pg_proc
-        JOIN pg_namespace ON pg_namespace.oid = pronamespace
-        JOIN pg_class ON relnamespace = pronamespace AND relname = 'holdfast_fences'
-        WHERE proname = 'holdfast_guard' AND oidvectortypes(proargtypes) = 'text, bigint'
+    IF required_lock IS NULL THEN
+        RAISE EXCEPTION 'unguarded write to %: the row has no lock, because its lock column is NULL', written_table
+            USING ERRCODE = 'GUARD', HINT = 'Set the column, and call holdfast_guard for the lock of that value.';
+    END IF;
+
+    -- A guard that passes always writes the lock's row. The row's xmin has only the low 32 bits of the writer's
+    -- transaction id, so compute how far it is ahead of our own id, modulo 2^32.
+    SELECT known.tableoid, (known.xmin::text::bigint - own_xid) & 4294967295 INTO fences, distance
+    FROM holdfast_fences AS known WHERE known.lock_name = required_lock COLLATE "C";
+    is_guarded := distance = 0;
+
+    -- A savepoint has a later id of its own. If we can see its row before it has committed, the savepoint is ours.
+    IF distance BETWEEN 1 AND 2147483647 THEN
+        BEGIN
+            is_guarded := pg_xact_status((own_xid + distance)::text::xid8) = 'in progress';
+        EXCEPTION WHEN invalid_parameter_value THEN
+            is_guarded := false; -- The id has not been issued yet, so this is a frozen row from long ago.
+        END;
+    END IF;
+
+    -- After a wraparound, a frozen row's xmin can equal a current id. The row is not ours if we have written no fences.
+    IF is_guarded AND own_xid > 4294967295 AND current_setting('track_counts')::boolean THEN
+        is_guarded := pg_stat_get_xact_tuples_inserted(fences) + pg_stat_get_xact_tuples_updated(fences) > 0;
+    END IF;
+
+    IF is_guarded THEN
+        RETURN true;
+    END IF;
+    RAISE EXCEPTION 'unguarded write to %: call %.holdfast_guard(%, fence) first, in the same transaction',
+        written_table, quote_ident(current_schema()), quote_literal(required_lock)
+        USING ERRCODE = 'GUARD',
+            HINT = 'Pass the fencing token of your hold on that lock. A call does not count if it ran with autocommit, '
+                'failed, or was rolled back to a savepoint.';
+END
+$$;
+
+-- The function of the triggers that holdfast_protect creates. Only the TRUNCATE trigger of a table with a lock per row
+-- reaches it. The other triggers call holdfast_require_guard in their WHEN condition, which fails first.
+CREATE OR REPLACE FUNCTION holdfast_reject_write() RETURNS trigger
+LANGUAGE plpgsql AS $$
+BEGIN
+    RAISE EXCEPTION 'unguarded write to %: % cannot check a lock per row, so call holdfast_guard for each row and use DELETE',
+        TG_RELID::regclass, TG_OP USING ERRCODE = 'GUARD';
+END
+$$;
+
+-- Lists a table with its partitions and inheritance children, at any depth.
+CREATE OR REPLACE FUNCTION holdfast_table_tree(root regclass) RETURNS SETOF regclass
+LANGUAGE sql STABLE AS $$
+    WITH RECURSIVE tree (member) AS (
+        SELECT root::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = member
+    )
+    SELECT member::regclass FROM tree
+$$;
+
+-- Removes the triggers that holdfast_protect has created, if there are any.
+CREATE OR REPLACE FUNCTION holdfast_unprotect(protected_table regclass) RETURNS void
+LANGUAGE plpgsql AS $$
+DECLARE
+    existing record;
+BEGIN
+    FOR existing IN
+        SELECT tgname, member
+        FROM holdfast_table_tree(protected_table) AS member
+        JOIN pg_trigger ON tgrelid = member
+        JOIN pg_proc ON pg_proc.oid = tgfoid AND proname = 'holdfast_reject_write'
+        -- A partition's copy of a trigger is dropped with the original. PostgreSQL refuses to drop only the copy.
+        WHERE tgparentid = 0 OR member = protected_table
     LOOP
-        IF guard.is_ours AND has_schema_privilege(guard.schema_name, 'USAGE') THEN
-            -- Unless pg_temp is named last, a temporary table would come first.
-            EXECUTE format('ALTER FUNCTION %1$I.holdfast_guard(text, bigint) SET search_path = %1$I, pg_temp', guard.schema_name);
-        END IF;
-        IF guard.schema_name <> current_schema() THEN
-            RAISE WARNING 'the schema % has another holdfast_guard, which tracks fences separately', guard.schema_name
-                USING HINT = 'All writers of one lock must call the same guard: specify its schema in the call.';
-        END IF;
+        EXECUTE format('DROP TRIGGER %I ON %s', existing.tgname, existing.member);
     END LOOP;
-END;
+END
+$$;
+
+-- Makes a table reject every write unless the same transaction has passed this schema's holdfast_guard for the table's lock.
+--
+--   SELECT holdfast_protect('invoices', 'nightly-invoices');  -- One lock for the whole table.
+--   SELECT holdfast_protect('stock', 'stock/', 'sku');        -- A lock per row: stock/ followed by the row's sku.
+--
+-- Another call replaces the table's rule. Call it again after adding a partition or an inheritance child.
+CREATE OR REPLACE FUNCTION holdfast_protect(protected_table regclass, lock_name text, lock_column text DEFAULT NULL)
+RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    member regclass;
+    event text;
+    row_versions text[];
+    condition text;
+BEGIN
+    IF current_setting('server_version_num')::int < 130000 THEN
+        RAISE EXCEPTION 'holdfast_protect needs PostgreSQL 13 or later' USING ERRCODE = 'feature_not_supported';
+    END IF;
+    IF protected_table IS NULL OR lock_name IS NULL OR (lock_name = '' AND lock_column IS NULL) THEN
+        RAISE EXCEPTION 'holdfast_protect needs a table and a lock name' USING ERRCODE = 'invalid_parameter_value';
+    END IF;
+    IF lock_column IS NOT NULL AND NOT EXISTS (
+        SELECT FROM pg_attribute WHERE attrelid = protected_table AND attname = lock_column::name AND attnum > 0
+    ) THEN
+        RAISE EXCEPTION 'the table % has no column %', protected_table, quote_ident(lock_column)
+            USING ERRCODE = 'undefined_column', HINT = 'Pass the exact name of the column, without double quotes.';
+    END IF;
+
+    PERFORM holdfast_unprotect(protected_table);
+    FOR member IN SELECT holdfast_table_tree(protected_table) LOOP
+        FOREACH event IN ARRAY ARRAY['insert', 'update', 'delete', 'truncate'] LOOP
+            -- PostgreSQL itself copies row triggers to partitions, including future ones.
+            CONTINUE WHEN event <> 'truncate' AND member <> protected_table
+                AND (SELECT relispartition FROM pg_class WHERE oid = member);
+
+            IF lock_column IS NULL THEN
+                condition := format('holdfast_require_guard(%L, %L, text %L)', member, lock_name, '');
+            ELSIF event = 'truncate' THEN
+                condition := 'false';
+            ELSE
+                row_versions := CASE event WHEN 'insert' THEN '{NEW}' WHEN 'update' THEN '{OLD,NEW}' ELSE '{OLD}' END;
+                SELECT string_agg(format('holdfast_require_guard(%L, %L, %s.%I)', member, lock_name, version, lock_column), ' AND ')
+                INTO condition FROM unnest(row_versions) AS version;
+            END IF;
+            -- An AFTER trigger sees the row as it is stored, whatever the table's BEFORE triggers have changed.
+            EXECUTE format(
+                'CREATE TRIGGER %I %s %s ON %s FOR EACH %s WHEN (NOT (%s)) EXECUTE FUNCTION holdfast_reject_write()',
+                'holdfast_' || event, CASE event WHEN 'truncate' THEN 'BEFORE' ELSE 'AFTER' END, event, member,
+                CASE event WHEN 'truncate' THEN 'STATEMENT' ELSE 'ROW' END, condition
+            );
+        END LOOP;
+    END LOOP;
+END
+$$;
 
 -- Alternative: store the fence in the protected row. Each row must belong to one lock and never be deleted.
 -- Give the table a column and a trigger (here, as an example, the table `reports`):
@@ -70,7 +191,8 @@ END;
 --     ALTER TABLE reports ADD COLUMN fence bigint NOT NULL DEFAULT 0;
 --     CREATE TRIGGER reports_fence BEFORE UPDATE ON reports FOR EACH ROW EXECUTE FUNCTION holdfast_guard_row();
 --
--- Every update must set the fence. Without the trigger, check it in WHERE and treat zero updated rows as a rejection:
+-- Every update must set the fence. An ORM leaves out a column that it has not changed, and the trigger then accepts a stale
+-- write. With an ORM, or without the trigger, check the fence in WHERE and treat zero updated rows as a rejection:
 --
 --   UPDATE reports SET body = $1, fence = $2 WHERE id = $3 AND fence <= $2;
 CREATE OR REPLACE FUNCTION holdfast_guard_row() RETURNS trigger
@@ -83,6 +205,32 @@ BEGIN
     RETURN NEW;
 END
 $$;
+
+-- Binds each function to the fences of its own schema, whatever the caller's search_path. This also repairs the functions in
+-- other schemas that were renamed, or that an older version of this file installed.
+DECLARE
+    routine record;
+BEGIN
+    FOR routine IN
+        SELECT nspname AS schema_name, proname, signature, pg_has_role(proowner, 'USAGE') AS is_ours
+        FROM pg_proc
+        JOIN pg_namespace ON pg_namespace.oid = pronamespace
+        JOIN pg_class ON relnamespace = pronamespace AND relname = 'holdfast_fences'
+        JOIN unnest(ARRAY[
+            'holdfast_guard(text, bigint)', 'holdfast_require_guard(regclass, text, anyelement)', 'holdfast_reject_write()',
+            'holdfast_table_tree(regclass)', 'holdfast_unprotect(regclass)', 'holdfast_protect(regclass, text, text)'
+        ]) AS signature ON signature = format('%s(%s)', proname, oidvectortypes(proargtypes))
+    LOOP
+        IF routine.is_ours AND has_schema_privilege(routine.schema_name, 'USAGE') THEN
+            -- Unless pg_temp is named last, a temporary table would come first.
+            EXECUTE format('ALTER FUNCTION %1$I.%2$s SET search_path = %1$I, pg_temp', routine.schema_name, routine.signature);
+        END IF;
+        IF routine.proname = 'holdfast_guard' AND routine.schema_name <> current_schema() THEN
+            RAISE WARNING 'the schema % has another holdfast_guard, which tracks fences separately', routine.schema_name
+                USING HINT = 'All writers of one lock must call the same guard: specify its schema in the call.';
+        END IF;
+    END LOOP;
+END;
 
 END
 $install$;
