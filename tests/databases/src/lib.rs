@@ -9,8 +9,10 @@
 )]
 
 mod mariadb;
+mod pgbouncer;
 mod postgres;
 mod server;
 
 pub use self::mariadb::PrivateMariadb;
+pub use self::pgbouncer::PrivatePgbouncer;
 pub use self::postgres::PrivatePostgres;

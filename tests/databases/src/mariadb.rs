@@ -61,6 +61,11 @@ impl PrivateMariadb {
         server::run(self.client("mysql").args(["-e", &format!("CREATE DATABASE {name}")]));
     }
 
+    /// The path of the server's Unix socket.
+    pub fn socket(&self) -> PathBuf {
+        socket(&self.folder)
+    }
+
     /// The command line client, as root of the server.
     pub fn client(&self, database: &str) -> Command {
         let mut command = Command::new(CLIENT);

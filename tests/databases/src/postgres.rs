@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use ::postgres::{Client, NoTls};
 use tempfile::TempDir;
@@ -17,6 +18,7 @@ pub struct PrivatePostgres {
     // Declared first, so that the server stops before its directory is removed.
     server: Server,
     folder: TempDir,
+    programs: PathBuf,
 }
 
 impl PrivatePostgres {
@@ -30,29 +32,58 @@ impl PrivatePostgres {
         initdb.args(["--no-sync", "--auth=trust", "--username=tests", "--encoding=UTF8", "--locale=C"]);
         server::run(initdb.arg("-D").arg(&data));
 
-        let mut command = server::unprivileged(&programs.join("postgres"));
-        command.arg("-D").arg(&data).arg("-k").arg(folder.path());
-        command.args(["-c", "listen_addresses=", "-c", "fsync=off"]);
-        let server = Server::start(&mut command, folder.path(), libc::SIGINT);
-        let mut postgres = Self { server, folder };
-        let url = postgres.url("postgres");
-        postgres.server.serves(|| Client::connect(&url, NoTls).map(drop));
-        Some(postgres)
+        Some(Self { server: launch(&programs, folder.path()), folder, programs })
+    }
+
+    /// Restarts the server with this 64-bit id for its next transaction. Freeze all rows first, with `VACUUM FREEZE`.
+    pub fn restart_at_transaction(&mut self, id: u64) {
+        self.server.stop();
+        let (epoch, xid) = ((id >> 32).to_string(), id & 0xFFFF_FFFF);
+        let data = self.folder.path().join("data");
+        let mut reset = server::unprivileged(&self.programs.join("pg_resetwal"));
+        server::run(reset.args(["-e", &epoch, "-x", &xid.to_string(), "-u", &xid.to_string()]).arg(&data));
+        // The server needs the segment of the commit log that covers the new id.
+        let segment = data.join(format!("pg_xact/{:04X}", xid >> 20));
+        server::run(server::unprivileged(Path::new("truncate")).arg("--size=256K").arg(segment));
+        self.server = launch(&self.programs, self.folder.path());
+    }
+
+    /// The directory of the server's Unix socket.
+    pub fn socket_directory(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// A client program of the server's version, such as `psql` or `pg_dump`.
+    pub fn program(&self, name: &str) -> Command {
+        Command::new(self.programs.join(name))
     }
 
     /// Makes an empty database. Returns its URL.
     pub fn new_database(&self, name: &str) -> String {
         // PostgreSQL cuts names at 63 bytes, silently.
         let name = &name[..name.len().min(60)];
-        let mut client = Client::connect(&self.url("postgres"), NoTls).unwrap();
+        let mut client = Client::connect(&url(self.folder.path(), "postgres"), NoTls).unwrap();
         client.batch_execute(&format!("CREATE DATABASE {name}")).unwrap();
-        self.url(name)
+        url(self.folder.path(), name)
     }
+}
 
-    fn url(&self, database: &str) -> String {
-        let folder = self.folder.path().to_str().unwrap().replace('/', "%2F");
-        format!("postgres://tests@{folder}/{database}")
-    }
+/// Starts the server of an initialised directory, and waits until it accepts connections.
+fn launch(programs: &Path, directory: &Path) -> Server {
+    let mut command = server::unprivileged(&programs.join("postgres"));
+    command.arg("-D").arg(directory.join("data")).arg("-k").arg(directory);
+    // Autovacuum would use transaction ids, which some tests count.
+    command.args(["-c", "listen_addresses=", "-c", "fsync=off", "-c", "autovacuum=off"]);
+    command.args(["-c", "max_prepared_transactions=1"]);
+    let mut server = Server::start(&mut command, directory, libc::SIGINT);
+    server.serves(|| Client::connect(&url(directory, "postgres"), NoTls).map(drop));
+    server
+}
+
+/// The URL of a database behind the Unix socket in this directory.
+pub(crate) fn url(socket_directory: &Path, database: &str) -> String {
+    let host = socket_directory.to_str().unwrap().replace('/', "%2F");
+    format!("postgres://tests@{host}/{database}")
 }
 
 /// The directory with the newest version's binaries.

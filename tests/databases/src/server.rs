@@ -66,10 +66,9 @@ impl Server {
             std::thread::sleep(Duration::from_millis(20)); // Looks again, until a deadline.
         }
     }
-}
 
-impl Drop for Server {
-    fn drop(&mut self) {
+    /// Stops the server, and waits until it has exited.
+    pub(crate) fn stop(&mut self) {
         if !matches!(self.process.try_wait(), Ok(None)) {
             return;
         }
@@ -77,6 +76,12 @@ impl Drop for Server {
         // SAFETY: no pointers are passed. The child has not been reaped, so its pid cannot have been reused.
         unsafe { libc::kill(pid, self.end) };
         let _ = self.process.wait();
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        self.stop();
     }
 }
 

@@ -3,11 +3,15 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "the test runner shows what a failed test said")]
 
 mod in_the_row;
+mod installation;
 mod mariadb;
 mod object_store;
 mod objects;
 mod postgresql;
+mod programs;
 mod promises;
+mod protected_tables;
 mod races;
+mod recipes;
 mod sqlite;
 mod store;

@@ -68,13 +68,19 @@ fn a_name_that_is_too_long_is_refused_and_not_cut(store: &Mariadb<'_>) {
     assert_eq!(connection.numbers("SELECT fence FROM holdfast_fences"), [0; 0]);
 }
 
-struct Mariadb<'a> {
+pub(crate) struct Mariadb<'a> {
     server: &'a PrivateMariadb,
     database: String,
     level: &'static str,
 }
 
 impl<'a> Mariadb<'a> {
+    /// Creates a database without the guards.
+    pub(crate) fn empty(server: &'a PrivateMariadb, database: &str) -> Self {
+        server.new_database(database);
+        Self { server, database: database.to_owned(), level: "DO 0" }
+    }
+
     fn make(server: &'a PrivateMariadb, database: String, level: &'static str) -> Self {
         server.new_database(&database);
         let store = Self { server, database, level };

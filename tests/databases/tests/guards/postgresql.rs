@@ -8,7 +8,7 @@ use private_databases::PrivatePostgres;
 use crate::promises;
 use crate::store::{Connection, Refusal, Store, TABLES, Value, assert_stale};
 
-const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
+pub(crate) const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
 
 #[test]
 fn postgresql_keeps_the_promises_at_every_isolation_level() {
@@ -49,12 +49,17 @@ fn a_guard_ignores_the_callers_search_path_also_after_an_upgrade() {
     }
 }
 
-struct Postgresql {
+pub(crate) struct Postgresql {
     url: String,
     level: &'static str,
 }
 
 impl Postgresql {
+    /// Uses a database as it is, without installing anything.
+    pub(crate) fn at(url: &str) -> Self {
+        Self { url: url.to_owned(), level: LEVELS[0] }
+    }
+
     fn make(url: String, level: &'static str) -> Self {
         let store = Self { url, level };
         store.script(TABLES);
@@ -62,7 +67,7 @@ impl Postgresql {
         store
     }
 
-    fn open(&self) -> Client {
+    pub(crate) fn open(&self) -> Client {
         let mut client = Client::connect(&self.url, NoTls).unwrap();
         client.batch_execute(&format!("SET default_transaction_isolation = '{}'", self.level)).unwrap();
         client

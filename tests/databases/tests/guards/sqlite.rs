@@ -20,11 +20,16 @@ fn sqlite_keeps_the_promises() {
     }
 }
 
-struct Sqlite {
+pub(crate) struct Sqlite {
     file: PathBuf,
 }
 
 impl Sqlite {
+    /// Uses a file as it is, without installing anything.
+    pub(crate) fn at(file: &Path) -> Self {
+        Self { file: file.to_owned() }
+    }
+
     fn make(file: &Path, journal: &str) -> Self {
         let store = Self { file: file.to_owned() };
         let mode: String = store
