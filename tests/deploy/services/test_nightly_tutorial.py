@@ -14,6 +14,7 @@ class NightlyJob(Tutorial):
         self.start_servers()
         self.send_requests()
         self.shell.run(self.block("cat > worker"))
+        self.assert_shown(self.shell.try_run(self.block("by hand")), self.block("unguarded write"))
         self.assert_shown(self.shell.run(self.block("WORK_SECONDS=25")), self.block("already done"))
         self.pause_the_holder()
         self.fail_a_job_and_retry_with_an_unreachable_node()
