@@ -6,11 +6,22 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import holdfast.client.Hold;
 import holdfast.testbed.Contexts;
 import holdfast.testbed.ThreadLog;
+import java.net.URI;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.time.DayOfWeek;
+import java.time.Duration;
+import java.time.LocalDate;
+import java.time.YearMonth;
+import java.time.ZonedDateTime;
 import java.util.Collections;
+import java.util.Currency;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
@@ -122,11 +133,42 @@ class LockNamesTest {
     }
 
     @Test
+    void aHashSetOfDatesOrOtherValuesOfTheJdkKeepsItsName() {
+        var time = ZonedDateTime.parse("2026-03-04T05:06:07+01:00[Europe/Paris]");
+        seats("#any").run(context -> {
+            for (Object item : List.of(
+                    time,
+                    time.toLocalDate(),
+                    time.toLocalTime(),
+                    time.toLocalDateTime(),
+                    time.toOffsetDateTime(),
+                    time.toInstant(),
+                    time.getZone(),
+                    time.getOffset(),
+                    YearMonth.from(time),
+                    Duration.ofHours(1),
+                    URI.create("urn:seat:7"),
+                    Path.of("seats"),
+                    StandardCharsets.UTF_8,
+                    Optional.of(7),
+                    List.of(time, 7),
+                    Map.entry("row", 7))) {
+                var items = new HashSet<>(List.of(item, LocalDate.of(2026, 1, 2)));
+                assertThat(context.getBean(Seats.class).book(0, null, items)).isEqualTo("seats/" + items);
+            }
+        });
+    }
+
+    @Test
     void anOrderThatDiffersBetweenJvmsIsRejected() {
         seats("#any").run(context -> {
             for (Object items : List.of(
                     new HashSet<>(List.of(TimeUnit.DAYS, TimeUnit.HOURS)),
                     new HashSet<>(List.of(new AtomicLong(1), new AtomicLong(2))),
+                    new HashSet<>(List.of(DayOfWeek.MONDAY, DayOfWeek.FRIDAY)),
+                    new HashSet<>(List.of(Currency.getInstance("EUR"), Currency.getInstance("USD"))),
+                    new HashSet<>(List.of(Locale.GERMANY, Locale.FRANCE)),
+                    new HashSet<>(List.of(List.of(TimeUnit.DAYS), Optional.of(7))),
                     new HashMap<>(Map.of("a", Set.of(1, 2), "b", Set.of(3))),
                     Collections.unmodifiableSet(Set.of(1, 2)))) {
                 assertThatThrownBy(() -> context.getBean(Seats.class).book(0, null, items))

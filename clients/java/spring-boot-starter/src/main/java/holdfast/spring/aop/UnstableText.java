@@ -1,9 +1,27 @@
 package holdfast.spring.aop;
 
+import java.io.File;
 import java.lang.reflect.Field;
 import java.lang.reflect.Modifier;
 import java.math.BigDecimal;
 import java.math.BigInteger;
+import java.net.URI;
+import java.nio.charset.Charset;
+import java.nio.file.FileSystems;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.LocalDateTime;
+import java.time.LocalTime;
+import java.time.MonthDay;
+import java.time.OffsetDateTime;
+import java.time.OffsetTime;
+import java.time.Period;
+import java.time.Year;
+import java.time.YearMonth;
+import java.time.ZoneId;
+import java.time.ZonedDateTime;
+import java.time.chrono.ChronoLocalDate;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -17,6 +35,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
 import java.util.Set;
 import java.util.Spliterator;
 import java.util.UUID;
@@ -35,7 +56,11 @@ final class UnstableText {
                     + "so equal collections can get different locks. Use a sorted collection, but do not switch during a "
                     + "rolling deploy, because sorting changes the lock name";
 
-    /** Classes whose hash code depends only on the value. Enums and {@code AtomicLong} are hashed by identity. */
+    /**
+     * Classes whose hash code and text depend only on the value. Enums, {@code Currency} and {@code AtomicLong} are
+     * hashed by identity, the hash of a {@code Locale} differs between Java versions, and the text of a {@code Date}
+     * depends on the time zone.
+     */
     private static final Set<Class<?>> HASHED_BY_VALUE = Set.of(
             String.class,
             Character.class,
@@ -48,7 +73,23 @@ final class UnstableText {
             Double.class,
             BigInteger.class,
             BigDecimal.class,
-            UUID.class);
+            UUID.class,
+            URI.class,
+            File.class,
+            OptionalInt.class,
+            OptionalLong.class,
+            OptionalDouble.class,
+            Instant.class,
+            Duration.class,
+            Period.class,
+            LocalTime.class,
+            LocalDateTime.class,
+            OffsetTime.class,
+            OffsetDateTime.class,
+            ZonedDateTime.class,
+            Year.class,
+            YearMonth.class,
+            MonthDay.class);
 
     private static final Pattern HASH = Pattern.compile("@[0-9a-f]{3}");
     private static final int OBJECTS_MAX = 1000;
@@ -114,7 +155,24 @@ final class UnstableText {
     private static boolean hasRepeatableOrder(Set<?> set) {
         Class<?> table = set.spliterator().getClass().getEnclosingClass();
         return (table == HashMap.class || table == ConcurrentHashMap.class)
-                && set.stream().allMatch(it -> it == null || HASHED_BY_VALUE.contains(it.getClass()));
+                && set.stream().allMatch(UnstableText::isHashedByValue);
+    }
+
+    private static boolean isHashedByValue(@Nullable Object value) {
+        if (value == null || HASHED_BY_VALUE.contains(value.getClass())) {
+            return true;
+        }
+        if (!isOfJdk(value)) {
+            return value instanceof Charset
+                    || (value instanceof Path path && path.getFileSystem().equals(FileSystems.getDefault()));
+        }
+        if (value instanceof Map.Entry<?, ?> entry) {
+            return isHashedByValue(entry.getKey()) && isHashedByValue(entry.getValue());
+        }
+        if (value instanceof List || value instanceof Optional) {
+            return itemsOf(value).allMatch(UnstableText::isHashedByValue);
+        }
+        return value instanceof ChronoLocalDate || value instanceof ZoneId;
     }
 
     private static boolean isUnordered(Set<?> set) {
