@@ -207,9 +207,10 @@ class AsyncDriver(Driver):
             with suppress(holdfast.LockLost):
                 async with lock as held:
                     self.report(held)
+                    finish = asyncio.create_task(asyncio.to_thread(self.finish.get))
                     with suppress(asyncio.CancelledError):
-                        await asyncio.Future()
-                    if await asyncio.to_thread(self.finish.get):
+                        await asyncio.shield(finish)
+                    if await finish:
                         await held.release(done=True)
 
         self.work = asyncio.create_task(work())

@@ -165,6 +165,7 @@ func (d *driver) work(ctx context.Context, held *holdfast.Held) error {
 }
 
 func (d *driver) deafWork(ctx context.Context, held *holdfast.Held) error {
+	d.held.Store(held)
 	d.emit(event{"event": "acquired", "fence": held.Fence()})
 	if finish := <-d.finish; finish.Done {
 		return held.Complete(ctx)
