@@ -8,7 +8,7 @@ import pytest
 
 from holdfast._core import lease, target
 from player import Failure, Player, load_cases
-from support import HOUR, ROOT, SHORT, ending, eventually, has_outlived_its_ttl, is_free
+from support import BINARY, HOUR, ROOT, SHORT, ending, eventually, has_outlived_its_ttl, is_free
 from virtual import VirtualClient
 
 # The core alone has neither file descriptors nor running work.
@@ -32,6 +32,16 @@ def test_the_core_conforms(case):
 @pytest.mark.parametrize("shell", ["sync", "async"])
 def test_the_package_conforms(shell):
     assert runner("--jobs=2", "--", sys.executable, ROOT / "clients/python/tests/driver.py", shell) == 0
+
+
+@pytest.mark.parametrize(("shell", "only"), [("sync", ""), ("async", "a_holder_fails_over")])
+def test_host_names_work_while_dns_is_slow_or_down(shell, only):
+    check = [sys.executable, ROOT / "clients/conformance/hostnames/check.py", "--binary", BINARY, "--acquire-fallback"]
+    driver = [sys.executable, ROOT / "clients/python/tests/driver.py", shell]
+    status = subprocess.run([*check, f"--only={only}", "--", *driver]).returncode
+    if status == 77:
+        pytest.skip("this system has no user namespaces")
+    assert status == 0
 
 
 @pytest.mark.parametrize(

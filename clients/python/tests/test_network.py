@@ -86,6 +86,13 @@ def test_each_address_of_a_name_is_tried_and_slow_dns_blocks_nothing(endpoints, 
     over.set()
 
 
+def test_a_hanging_lookup_does_not_delay_the_exit(python, endpoints, locks, name):
+    hang = "import socket, threading; socket.getaddrinfo = lambda *_, **__: threading.Event().wait()"
+    code = f"held = holdfast.Client('{endpoints},hanging', timeout={PATIENCE}).lock(name, ttl={HOUR}).acquire()"
+    assert python(code, first=hang).wait(PATIENCE) == 0
+    assert locks.get(name).state == "free"
+
+
 @pytest.mark.parametrize("wait", [0, None])
 def test_a_name_whose_first_address_is_frozen_is_reached(endpoints, name, monkeypatch, threads, wait):
     node = urlsplit(endpoints.split(",")[0])

@@ -157,19 +157,19 @@ class Attempt:
             timeout = min(
                 wait + (TIMEOUT_MAX if wait > PROBE_EVERY else retries.next_timeout()), self._limit - core.now
             )
-            newest = core.spawn(core.ask(node, self._target.acquire(self.token, wait), read, timeout))
+            newest = core.spawn(core.ask(node, self._target.acquire(self.token, wait), read, timeout, retries.began))
             open_requests = [request for request in self._requests if not request.done]
             core.cancel(*open_requests[:-1])
             self._requests = [*open_requests[-1:], newest]
             try:
-                yield from self._supervise(newest, node, wait)
+                yield from self._supervise(newest, node, wait, retries)
                 if newest.done:
                     return newest.result()
             except Failure as failure:
                 retries.until = self._note_failure()
                 yield from retries.after(node, failure)
 
-    def _supervise(self, request: Task[Granted], node: int, wait: float) -> Operation[None]:
+    def _supervise(self, request: Task[Granted], node: int, wait: float, retries: Retries) -> Operation[None]:
         """Returns when the request finishes or must be replaced."""
         core, sent = self._core, self._core.now
         successor_due = sent + core.config.long_poll if wait > core.config.long_poll else math.inf
@@ -186,6 +186,7 @@ class Attempt:
             if not probe.result():
                 raise Failure("the node is not ready")
             self._had_contact, self._failing_since = True, None
+            retries.began = core.now
             # After a failed probe, later probes may reach the node by a different route than this request.
             if core.now >= successor_due or core.probe_missed_at.get(node, -math.inf) > sent:
                 return

@@ -12,7 +12,7 @@ from ..errors import Unreachable
 from ..models import Fenced
 from .limits import DESCRIPTORS_MAX, Limits
 from .tasks import Operation, Scheduler, T, Task, Wait
-from .wire import Exchange, Failure, Json, Request
+from .wire import Exchange, Failure, Json, LookupPending, Request
 
 # A node responds within 5 s whatever happens to the cluster. A frozen one does not, so the first try is shorter.
 FIRST_TIMEOUT = 1.0
@@ -57,7 +57,7 @@ class Core(Scheduler):
         while True:
             node = self.node
             try:
-                return (yield from self.ask(node, request, read, retries.next_timeout()))
+                return (yield from self.ask(node, request, read, retries.next_timeout(), retries.began))
             except Failure as failure:
                 yield from retries.after(node, failure)
 
@@ -72,7 +72,7 @@ class Core(Scheduler):
             while True:
                 node, left = self.node, retries.until - self.now
                 timeout = min(patience, max(left / 3, 0.01))
-                newest = self.spawn(self.ask(node, request, read, left, overdue_after=timeout))
+                newest = self.spawn(self.ask(node, request, read, left, retries.began, overdue_after=timeout))
                 tries[newest] = node
                 due = self.now + timeout
                 while not newest.done and self.now < due:
@@ -95,10 +95,16 @@ class Core(Scheduler):
             self.cancel(*tries)
 
     def ask(
-        self, node: int, request: Request, read: Callable[[Json], T], timeout: float, overdue_after: float = math.inf
+        self,
+        node: int,
+        request: Request,
+        read: Callable[[Json], T],
+        timeout: float,
+        call_began: float,
+        overdue_after: float = math.inf,
     ) -> Operation[tuple[float, T]]:
         """One try of a call. Raises `Refused` or `Failure`."""
-        sent, exchange = self.now, self.send(node, request)
+        sent, exchange = self.now, self.send(node, request, call_began)
         try:
             yield Wait(exchange, until=sent + min(overdue_after, timeout))
             if not exchange.done and overdue_after < timeout:
@@ -109,8 +115,8 @@ class Core(Scheduler):
             exchange.fire()  # Cancelling closes the connection without marking the address as failed.
         return sent, exchange.result(read)
 
-    def send(self, node: int, request: Request) -> Exchange:
-        exchange = Exchange(node, request)
+    def send(self, node: int, request: Request, call_began: float) -> Exchange:
+        exchange = Exchange(node, request, self.now - call_began)
         self.outbox.append(exchange)
         return exchange
 
@@ -123,7 +129,7 @@ class Core(Scheduler):
 
     def _serves(self, node: int) -> Operation[bool]:
         for _ in range(2):
-            sent, exchange = self.now, self.send(node, Request("/readyz", pool="waits"))
+            sent, exchange = self.now, self.send(node, Request("/readyz", pool="probes"), self.now)
             yield Wait(exchange, until=sent + FIRST_TIMEOUT)
             exchange.fail(Failure("no response to a readiness check"))
             # A proxy that does not forward this path says nothing about the node.
@@ -140,9 +146,10 @@ class Retries:
     def __init__(
         self, core: Core, until: float, first_timeout: float = FIRST_TIMEOUT, pause_max: float = PAUSE_MAX
     ) -> None:
+        self.began = core.now
         self.until = until
         self._core = core
-        self._timeout = first_timeout
+        self._timeout = self._last_timeout = first_timeout
         self._pause = min(_FIRST_PAUSE, pause_max)
         self._pause_max = pause_max
         self._failures: dict[int, Failure] = {}
@@ -154,7 +161,7 @@ class Retries:
         return cls(core, until, min(max(ttl / 10, 0.03), FIRST_TIMEOUT), min(max(ttl / 10, 0.01), PAUSE_MAX))
 
     def next_timeout(self) -> float:
-        timeout = self._timeout
+        timeout = self._last_timeout = self._timeout
         self._timeout = max(timeout, min(timeout * 2, TIMEOUT_MAX))
         return min(timeout, self.until - self._core.now)
 
@@ -170,6 +177,8 @@ class Retries:
         self._failures[node] = failure
         core.on_failure(f"a request to {endpoints[node]} failed: {failure}")
         self._may_have_happened |= failure.may_have_happened
+        if isinstance(failure, LookupPending):  # Slow DNS is no reason to wait longer for a silent node.
+            self._timeout = self._last_timeout
         if core.node == node and not failure.retry_after:
             core.node = (node + 1) % len(endpoints)
         if sum(it.permanent for it in self._failures.values()) < len(endpoints):

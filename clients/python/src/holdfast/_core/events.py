@@ -35,7 +35,7 @@ class EventStream:
         while not self._exchange and not self._closed:
             node = core.node
             try:
-                yield from self._open(node, retries.next_timeout())
+                yield from self._open(node, retries.next_timeout(), retries.began)
             except Failure as failure:
                 yield from retries.after(node, failure)
 
@@ -61,9 +61,9 @@ class EventStream:
             self._exchange.fire()
         self._exchange = None
 
-    def _open(self, node: int, timeout: float) -> Operation[None]:
+    def _open(self, node: int, timeout: float, call_began: float) -> Operation[None]:
         path = with_query("/v1/events", **self._selection, since=self._seq)
-        exchange, until = self._core.send(node, Request(path, pool="streams")), self._core.now + timeout
+        exchange, until = self._core.send(node, Request(path, pool="streams"), call_began), self._core.now + timeout
         try:
             yield Wait(exchange, exchange.progress, until=until)
             if self._closed:

@@ -14,7 +14,7 @@ from .tasks import Signal, T
 from .values import checked_name
 
 Json = dict[str, Any]
-Pool = Literal["calls", "renewals", "releases", "waits", "streams"]
+Pool = Literal["calls", "renewals", "releases", "waits", "streams", "probes"]
 
 _BODY_BYTES_MAX = 64 << 20
 _STREAM_BUFFER_BYTES_MAX = 1 << 20
@@ -73,13 +73,19 @@ class Failure(Exception):
         self.retry_after = retry_after
 
 
+class LookupPending(Failure):
+    """The request was not sent, because the endpoint's host name is still being resolved."""
+
+
 class Exchange(Signal):
     """One request to one endpoint. The transport fills in the response, or disconnects if the signal fires early."""
 
-    def __init__(self, node: int, request: Request) -> None:
+    def __init__(self, node: int, request: Request, call_age: float = 0) -> None:
         super().__init__()
         self.node = node
         self.request = request
+        self.call_age = call_age
+        """For how long the call has been trying to reach a node."""
         self.status = 0
         self.headers: dict[str, str] = {}
         self.body = bytearray()

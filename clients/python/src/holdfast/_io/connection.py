@@ -23,6 +23,7 @@ class Connection:
 
     def __init__(self, endpoint: Endpoint, address: Address, tls: Tls | None) -> None:
         self.address = address
+        self.is_address_confirmed = True
         self.tls = tls
         self.exchange: Exchange | None = None
         self.socket = socket.socket(address[0], socket.SOCK_STREAM)

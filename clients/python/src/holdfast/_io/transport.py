@@ -17,12 +17,16 @@ from .._core.wire import Exchange, Failure, Pool
 from . import clock
 from .connection import Connection
 from .descriptors import descriptor_limit
-from .resolver import Resolver
+from .resolver import Resolver, Try
 from .settings import Settings
 from .tls import Tls, reloading_tls
 
 # A wait keeps its connection until it ends, so a queue here would block later waits. The core limits them.
-_UNLIMITED: tuple[Pool, ...] = ("waits", "streams")
+_UNLIMITED: tuple[Pool, ...] = ("waits", "streams", "probes")
+# These may connect to the last known addresses. No acquire shares their connections.
+_URGENT: tuple[Pool, ...] = ("renewals", "releases", "probes")
+# How often a request that waits for a lookup checks whether it has waited long enough.
+_LOOKUP_POLL_SECONDS = 0.05
 # Firewalls silently drop idle connections.
 _IDLE_SECONDS_MAX = 50
 
@@ -32,7 +36,7 @@ class _Pool:
     busy_max: float
     busy: int = 0
     idle_since: dict[Connection, float] = field(default_factory=dict)
-    queue: dict[Exchange, None] = field(default_factory=dict)
+    queue: dict[Exchange, Try] = field(default_factory=dict)
     overdue: set[Connection] = field(default_factory=set)
 
     def has_room(self) -> bool:
@@ -48,7 +52,8 @@ class Transport:
         self._pool_size = short_calls_max(descriptor_limit())
         # Made here and not with the settings: gevent may have patched `ssl` in between.
         self._tls = reloading_tls(settings.certs) if any(it.is_tls for it in settings.endpoints) else None
-        self._resolvers = [Resolver(endpoint, self.wake) for endpoint in settings.endpoints]
+        self._resolver = Resolver(settings.endpoints, settings.config.timeout, self.wake)
+        self._awaits_lookup = False
         self._pools: dict[tuple[int, Pool], _Pool] = {}
         self._connections: dict[Connection, _Pool] = {}
         # gevent's sockets belong to one thread, and any thread may wake this one.
@@ -79,24 +84,32 @@ class Transport:
             pool = self._pools.setdefault(
                 (exchange.node, kind), _Pool(math.inf if kind in _UNLIMITED else self._pool_size)
             )
-            pool.queue[exchange] = None
+            now = clock.now()
+            self._resolver.refresh()
+            pool.queue[exchange] = Try(now, now - exchange.call_age)
             exchange.listeners[self] = partial(pool.queue.pop, exchange, None)
 
     def dispatch(self) -> None:
         """Sends the queued exchanges for which there is a connection."""
+        self._awaits_lookup = False
         for (node, _), pool in self._pools.items():
             while pool.queue and pool.has_room():
                 exchange = next(iter(pool.queue))
                 tls = self._tls() if self._tls and self._settings.endpoints[node].is_tls else None
                 try:
-                    connection = self._reuse(pool, tls) or self._connect(node, pool, tls)
+                    connection = self._reuse(node, pool, tls) or self._connect(exchange, pool, tls)
                     if not connection:
+                        self._awaits_lookup = True
                         break
                     self._begin(connection, exchange, pool)
+                except Failure as failure:
+                    exchange.fail(failure)
                 except (OSError, h11.ProtocolError) as error:
                     exchange.fail(Failure(str(error), may_have_happened=False))
 
     def poll(self, timeout: float | None) -> None:
+        if self._awaits_lookup:
+            timeout = _LOOKUP_POLL_SECONDS if timeout is None else min(timeout, _LOOKUP_POLL_SECONDS)
         for key, _ in self._selector.select(timeout):
             if self._is_closed:
                 return
@@ -113,24 +126,31 @@ class Transport:
             with suppress(OSError):
                 it.close()
 
-    def _reuse(self, pool: _Pool, tls: Tls | None) -> Connection | None:
-        """Skips connections opened before a certificate reload, because the old certificate may have expired."""
+    def _reuse(self, node: int, pool: _Pool, tls: Tls | None) -> Connection | None:
+        """Skips connections whose certificate may have expired, or whose remembered address has proved wrong."""
+        addresses = self._resolver.hosts[node].addresses
         while pool.idle_since:
             connection, since = pool.idle_since.popitem()
-            if clock.now() - since < _IDLE_SECONDS_MAX and connection.tls is tls:
+            has_good_address = connection.is_address_confirmed or connection.address in addresses
+            if clock.now() - since < _IDLE_SECONDS_MAX and connection.tls is tls and has_good_address:
                 return connection
             self._discard(connection)
         return None
 
-    def _connect(self, node: int, pool: _Pool, tls: Tls | None) -> Connection | None:
-        endpoint, resolver = self._settings.endpoints[node], self._resolvers[node]
-        if not (address := resolver.address()):
+    def _connect(self, exchange: Exchange, pool: _Pool, tls: Tls | None) -> Connection | None:
+        node, host = exchange.node, self._resolver.hosts[exchange.node]
+        if exchange.request.pool in _URGENT:
+            address = self._resolver.known_address(node, pool.queue[exchange], is_overdue=exchange.overdue.done)
+        else:
+            address = self._resolver.fresh_address(node, pool.queue[exchange])
+        if not address:
             return None
         try:
-            connection = Connection(endpoint, address, tls)
+            connection = Connection(self._settings.endpoints[node], address, tls)
         except OSError:
-            resolver.note_failure(address)
+            host.note_failure(address)
             raise
+        connection.is_address_confirmed = host.is_confirmed and address in host.addresses
         self._connections[connection] = pool
         self._selector.register(connection.fd, selectors.EVENT_WRITE, connection)
         return connection
@@ -173,7 +193,7 @@ class Transport:
 
     def _note_failure(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
         """Makes the next try reconnect to the next address. A load balancer often drops many connections together."""
-        self._resolvers[exchange.node].note_failure(connection.address)
+        self._resolver.hosts[exchange.node].note_failure(connection.address)
         for idle in list(pool.idle_since):
             self._discard(idle)
 
