@@ -102,7 +102,7 @@ func (a *attempt) startsOver(code string) bool {
 
 func (a *attempt) askWithToken(ctx context.Context) granted {
 	c, r := a.client, a.client.retries()
-	r.until = a.limit
+	r.until, ctx = a.limit, withCallStart(ctx)
 	hangUpOlder := func() {}
 	defer func() { hangUpOlder() }()
 	for {

@@ -31,6 +31,7 @@ const (
 	forOther purpose = iota
 	forRenewal
 	forRelease
+	forProbe
 )
 
 // A failure is a try without a usable response. Another try may succeed.
@@ -89,7 +90,7 @@ func call[T any](ctx context.Context, r *retries, req request, usable func(*T) b
 	}
 	defer release()
 	r.purpose = req.purpose
-	open, hangUp := context.WithCancel(ctx)
+	open, hangUp := context.WithCancel(withCallStart(ctx))
 	defer hangUp()
 	for {
 		index, sent := c.current.Load(), c.now()

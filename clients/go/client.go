@@ -60,7 +60,7 @@ func New(options ...ClientOption) (*Client, error) {
 	if c.nodes, err = s.nodes(); err != nil {
 		return nil, err
 	}
-	if c.connections, err = newConnections(&s); err != nil {
+	if c.connections, err = newConnections(&s, c.nodes); err != nil {
 		return nil, err
 	}
 	c.calls, c.stopCalls = context.WithCancelCause(context.Background())

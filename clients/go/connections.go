@@ -20,6 +20,7 @@ type connections struct {
 	transport http.RoundTripper // These connections themselves or their replacement, within the user's wrappers.
 	pool      *reloading[*pool]
 	apiKey    *reloading[string]
+	resolver  *resolver
 }
 
 // A pool holds the connections that were opened with one version of the certificate files.
@@ -32,8 +33,9 @@ type pool struct {
 // purposeKey carries the purpose of a request through the wrappers.
 type purposeKey struct{}
 
-func newConnections(s *settings) (*connections, error) {
+func newConnections(s *settings, nodes []*node) (*connections, error) {
 	c := &connections{transport: s.transport}
+	c.resolver = newResolver(nodes, c.closeIdle)
 	if c.transport == nil {
 		c.transport = c
 	}
@@ -57,7 +59,7 @@ func newConnections(s *settings) (*connections, error) {
 		keyFiles, loadKey = []string{file}, func() (string, error) { return readAPIKey(file) }
 	}
 	c.pool = &reloading[*pool]{
-		files: certFiles, load: func() (*pool, error) { return newPool(folder) }, retire: (*pool).closeIdle,
+		files: certFiles, load: func() (*pool, error) { return newPool(folder, c.resolver) }, retire: (*pool).closeIdle,
 	}
 	c.apiKey = &reloading[string]{files: keyFiles, load: loadKey, retire: func(string) {}}
 	_, certsErr := c.pool.get()
@@ -68,24 +70,26 @@ func newConnections(s *settings) (*connections, error) {
 	return c, nil
 }
 
-func newPool(folder string) (*pool, error) {
+func newPool(folder string, r *resolver) (*pool, error) {
 	certs, err := readCertificates(folder)
 	if err != nil {
 		return nil, err
 	}
-	return &pool{certs: certs, holders: newLane(certs), others: newLane(certs)}, nil
+	return &pool{
+		certs: certs, holders: newLane(certs, r.freshOrKnown, r.freshOrKnown), others: newLane(certs, r.fresh, r.freshOrKnown),
+	}, nil
 }
 
 func (p *pool) lane(purpose purpose) *lane {
-	if purpose == forOther {
+	if purpose == forOther || purpose == forProbe {
 		return p.others
 	}
 	return p.holders
 }
 
 func (p *pool) closeIdle() {
-	p.holders.transport.CloseIdleConnections()
-	p.others.transport.CloseIdleConnections()
+	p.holders.closeIdle()
+	p.others.closeIdle()
 }
 
 func (c *connections) send(request *http.Request) (*http.Response, error) {
@@ -98,7 +102,12 @@ func (c *connections) send(request *http.Request) (*http.Response, error) {
 func (c *connections) RoundTrip(request *http.Request) (*http.Response, error) {
 	pool, reloadErr := c.pool.get()
 	p, _ := request.Context().Value(purposeKey{}).(purpose)
-	response, err := pool.lane(p).transport.RoundTrip(request)
+	transport := pool.lane(p).transport
+	if p == forProbe {
+		transport = pool.lane(p).probes
+	}
+	c.resolver.refresh()
+	response, err := transport.RoundTrip(request)
 	if err == nil {
 		return response, nil
 	}
@@ -109,6 +118,11 @@ func (c *connections) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 func (c *connections) close() {
+	c.resolver.stop()
+	c.closeIdle()
+}
+
+func (c *connections) closeIdle() {
 	pool, _ := c.pool.get()
 	pool.closeIdle()
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net"
 	"net/http"
 	"net/url"
 	"time"
@@ -70,7 +71,10 @@ func (r *retries) after(ctx context.Context, index int64, f *failure) error {
 	}
 	if f.retryAfter == 0 {
 		c.current.CompareAndSwap(index, (index+1)%int64(len(c.nodes)))
-		r.resetLane(index)
+		// A failed lookup says nothing about the open connections, which cannot be replaced without DNS.
+		if dnsErr := (*net.DNSError)(nil); !errors.As(f, &dnsErr) {
+			r.resetLane(index)
+		}
 	}
 	unreachable, hopeless := &UnreachableError{MayHaveHappened: r.mayHaveHappened}, true
 	for _, err := range r.failures {
@@ -131,7 +135,7 @@ func (c *Client) probe(ctx context.Context, index int64) bool {
 func (c *Client) isReady(ctx context.Context, index int64) bool {
 	ctx, cancel := context.WithTimeout(ctx, firstTryTimeout)
 	defer cancel()
-	response, err := c.send(ctx, index, request{path: "/readyz"})
+	response, err := c.send(ctx, index, request{path: "/readyz", purpose: forProbe})
 	if err != nil {
 		return false
 	}

@@ -114,12 +114,13 @@ func (w *Watcher) All() iter.Seq2[Event, error] {
 func (w *Watcher) Close() { w.close() }
 
 func (w *Watcher) connect() error {
+	ctx := withCallStart(w.ctx)
 	for r := w.client.retries(); w.ctx.Err() == nil; {
 		if w.stream != nil {
 			return nil
 		}
 		node := w.client.current.Load()
-		err := w.open(node, r.patience())
+		err := w.open(ctx, node, r.patience())
 		if f := asFailure(err); f != nil {
 			err = r.after(w.ctx, node, f)
 		}
@@ -130,8 +131,8 @@ func (w *Watcher) connect() error {
 	return contextError(w.ctx)
 }
 
-func (w *Watcher) open(node int64, timeout time.Duration) error {
-	ctx, hangUp := context.WithCancel(w.ctx)
+func (w *Watcher) open(ctx context.Context, node int64, timeout time.Duration) error {
+	ctx, hangUp := context.WithCancel(ctx)
 	timer := time.AfterFunc(timeout, hangUp)
 	defer timer.Stop()
 	response, err := w.client.send(ctx, node, request{path: "/v1/events?" + w.query.Encode()})

@@ -1,0 +1,192 @@
+package holdfast
+
+import (
+	"context"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// slowLookup is how long a holder waits for a lookup before it uses the last known addresses.
+	slowLookup = 200 * time.Millisecond
+	// lookupWait is how long a try waits for a lookup. It is less than firstTryTimeout, so that the error names the cause.
+	lookupWait       = 800 * time.Millisecond
+	lateResultAgeMax = 10 * time.Second
+	refreshAfter     = time.Minute
+	retryLookupAfter = 5 * time.Second
+)
+
+// A resolver looks up host names in the background, so that a lookup outlives the try that began it.
+//
+// An acquire needs a fresh lookup, because a remembered address may now belong to another cluster. Holders cannot wait
+// for slow DNS, so they fall back to the last known addresses.
+type resolver struct {
+	life    context.Context
+	stop    context.CancelFunc
+	onMoved func() // Called when connections to remembered addresses may have turned out to be wrong.
+
+	mu    sync.Mutex
+	hosts map[string]*host
+}
+
+type host struct {
+	known   []string // From the last successful lookup.
+	isGuess bool     // Whether a connection has used them since, without the confirmation of a lookup.
+	pending *lookup
+	last    *lookup
+}
+
+type lookup struct {
+	began     time.Time
+	done      chan struct{} // Closed when the fields below are set.
+	ended     time.Time
+	addresses []string
+	err       error
+}
+
+// callStartKey carries the time of a call's first try to the dialer.
+type callStartKey struct{}
+
+func withCallStart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, callStartKey{}, time.Now())
+}
+
+func newResolver(nodes []*node, onMoved func()) *resolver {
+	r := &resolver{onMoved: onMoved, hosts: map[string]*host{}}
+	r.life, r.stop = context.WithCancel(context.Background())
+	for _, n := range nodes {
+		if !isLiteral(n.host) {
+			r.hosts[n.host] = &host{}
+		}
+	}
+	return r
+}
+
+func isLiteral(name string) bool {
+	_, err := netip.ParseAddr(name)
+	return err == nil
+}
+
+// refresh keeps the addresses of all endpoints known, so that a holder can fail over without DNS.
+func (r *resolver) refresh() {
+	r.lookUpAll(func(last *lookup) bool {
+		age := time.Since(last.ended)
+		return age >= refreshAfter || last.err != nil && age >= retryLookupAfter
+	})
+}
+
+// fresh returns the result of a lookup that has ended during this call.
+func (r *resolver) fresh(ctx context.Context, name string) ([]string, error) {
+	if isLiteral(name) {
+		return []string{name}, nil
+	}
+	deadline := time.Now().Add(lookupWait)
+	l, since := r.begin(ctx, name)
+	if !r.isQuick(l, since) && !l.endsBy(deadline) {
+		return nil, &net.DNSError{Name: name, Err: "the DNS lookup has not finished", IsTimeout: true}
+	}
+	return l.addresses, l.err
+}
+
+// freshOrKnown is like fresh, but returns the last known addresses if the lookup is slow or fails.
+func (r *resolver) freshOrKnown(ctx context.Context, name string) ([]string, error) {
+	r.mu.Lock()
+	h := r.hosts[name]
+	isKnown := h != nil && h.known != nil
+	r.mu.Unlock()
+	if !isKnown {
+		return r.fresh(ctx, name)
+	}
+	r.isQuick(r.begin(ctx, name))
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h.isGuess = h.isGuess || h.pending != nil || h.last.err != nil
+	return h.known, nil
+}
+
+// begin returns the lookup for a try, and the time from which results count as fresh. A slow result also serves the
+// later tries of a call that was waiting for it.
+func (r *resolver) begin(ctx context.Context, name string) (_ *lookup, since time.Time) {
+	since, ok := ctx.Value(callStartKey{}).(time.Time)
+	if !ok {
+		since = time.Now()
+	} else if time.Since(since) > lateResultAgeMax {
+		since = time.Now().Add(-lateResultAgeMax)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := r.hosts[name]
+	if h == nil { // A transport wrapper has changed the URL.
+		h = &host{}
+		r.hosts[name] = h
+	}
+	if l := h.last; l != nil && l.err == nil && l.ended.After(since) && l.ended.Sub(l.began) >= slowLookup {
+		return l, since
+	}
+	return r.lookUp(name, h), since
+}
+
+// isQuick waits until the lookup ends or turns out to be slow. In that case it looks up the other endpoints too, so that
+// the next try does not have to start from the beginning.
+func (r *resolver) isQuick(l *lookup, since time.Time) bool {
+	if l.endsBy(l.began.Add(slowLookup)) {
+		return true
+	}
+	r.lookUpAll(func(last *lookup) bool { return last.ended.Before(since) })
+	return false
+}
+
+func (r *resolver) lookUpAll(isOutdated func(last *lookup) bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, h := range r.hosts {
+		if h.last == nil || isOutdated(h.last) {
+			r.lookUp(name, h)
+		}
+	}
+}
+
+// lookUp returns the pending lookup of the name, or starts one. The caller holds the mutex.
+func (r *resolver) lookUp(name string, h *host) *lookup {
+	if h.pending == nil {
+		h.pending = &lookup{began: time.Now(), done: make(chan struct{})}
+		go r.run(name, h, h.pending)
+	}
+	return h.pending
+}
+
+func (r *resolver) run(name string, h *host, l *lookup) {
+	defer close(l.done)
+	l.addresses, l.err = net.DefaultResolver.LookupHost(r.life, name)
+	l.ended = time.Now()
+	isGone := func(address string) bool { return !slices.Contains(l.addresses, address) }
+	r.mu.Lock()
+	hasMoved := l.err == nil && h.isGuess && slices.ContainsFunc(h.known, isGone)
+	if l.err == nil {
+		h.known, h.isGuess = l.addresses, false
+	}
+	h.pending, h.last = nil, l
+	r.mu.Unlock()
+	if hasMoved {
+		r.onMoved()
+	}
+}
+
+func (l *lookup) endsBy(deadline time.Time) bool {
+	select {
+	case <-l.done:
+		return true
+	default:
+	}
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	select {
+	case <-l.done:
+		return true
+	case <-timer.C:
+		return false
+	}
+}
