@@ -7,7 +7,7 @@
  * grant.
  */
 
-import { Failure, lossOf, refusal } from "../http/wire.js";
+import { Failure, LookupFailure, lossOf, refusal } from "../http/wire.js";
 import { AlreadyDoneError, LockBusyError, LockLostError, RefusedError } from "../model/errors.js";
 import { wait } from "../time/wait.js";
 import {
@@ -132,12 +132,14 @@ export class Attempt {
     const retries = new Retries(cluster, this.#limit);
     for (;;) {
       const waitMs = this.#mayWait ? Math.ceil(Math.min(this.#waitLeftMs(), REQUEST_WAIT_MAX_MS)) : 0;
-      const newest = cluster.send(cluster.node, this.requests.acquire(waitMs));
+      const newest = cluster.send(cluster.node, this.requests.acquire(waitMs), retries);
       this.#open.push(newest);
       this.#keepOpen(2);
       try {
         if (await this.#supervise(newest, waitMs)) return { sent: newest.sent, value: await newest.answer };
       } catch (error) {
+        // This request was never sent, so the one before it must keep the place in the queue.
+        if (error instanceof LookupFailure) this.#open.pop();
         if (error instanceof Failure) retries.until = this.#patience();
         await retries.after(newest.node, error, this.#signal);
       }

@@ -1,8 +1,8 @@
 /** Retries a request on each node in turn until one responds. Every API request is safe to retry. */
 
-import { type Call, Failure, type Purpose, readReply, type Transport } from "../http/wire.js";
+import { type Call, Failure, LookupFailure, type Purpose, readReply, type Transport } from "../http/wire.js";
 import { AccessDeniedError, UnreachableError } from "../model/errors.js";
-import type { Clock } from "../time/clock.js";
+import { type Clock, monotonicClock } from "../time/clock.js";
 import { wait, whenSettled } from "../time/wait.js";
 import { Limits } from "./limits.js";
 
@@ -84,7 +84,7 @@ export class Cluster {
     try {
       for (;;) {
         signal?.throwIfAborted();
-        const newest = this.send(this.node, call);
+        const newest = this.send(this.node, call, retries);
         open.add(newest);
         let until = this.clock() + retries.share(TRY_MS);
         while (open.size > 0) {
@@ -112,10 +112,12 @@ export class Cluster {
     }
   }
 
-  send<T>(node: number, call: Call<T>): Try<T> {
+  send<T>(node: number, call: Call<T>, { began }: Retries): Try<T> {
     const request = new AbortController();
     const sent = this.clock();
-    const answer = this.transport.send(node, call, request.signal).then((reply) => readReply(reply, call.read));
+    const answer = this.transport
+      .send(node, { ...call, callBegan: began }, request.signal)
+      .then((reply) => readReply(reply, call.read));
     answer.catch(() => {});
     return { node, sent, answer, hangUp: () => request.abort() };
   }
@@ -151,7 +153,9 @@ export class Cluster {
   async #serves(node: number): Promise<boolean> {
     const request = new AbortController();
     // A proxy that does not forward this path says nothing about the node.
-    const serves = this.transport.send(node, { path: "/readyz" }, request.signal).then(({ status }) => status < 500);
+    const serves = this.transport
+      .send(node, { path: "/readyz", isProbe: true }, request.signal)
+      .then(({ status }) => status < 500);
     const isAnswered = await wait(this.clock, { until: this.clock() + TRY_MS, or: serves });
     request.abort();
     return isAnswered && serves.catch(() => false);
@@ -160,6 +164,7 @@ export class Cluster {
 
 /** The failures and pauses of one call. */
 export class Retries {
+  readonly began = monotonicClock();
   readonly #cluster: Cluster;
   readonly #failures = new Map<number, Failure>();
   #pauseMs = PAUSE_MIN_MS;
@@ -184,6 +189,8 @@ export class Retries {
     if (failure.retryAfterMs) return;
     this.#since = this.#cluster.clock();
     this.#cluster.leave(node);
+    // A failed lookup says nothing about the open connections, which cannot be replaced without DNS.
+    if (failure instanceof LookupFailure) return;
     this.#cluster.transport.reset?.(node, purpose, tryBegan, this.#since);
   }
 

@@ -33,7 +33,8 @@ export async function* watch(
       let isOpen = false;
       try {
         const path = withQuery("/v1/events", { ...filter, since });
-        const reply = await receive(cluster.transport.send(node, { path }, request.signal), settings.timeoutMs);
+        const sent = cluster.transport.send(node, { path, callBegan: retries.began }, request.signal);
+        const reply = await receive(sent, settings.timeoutMs);
         const isStream = reply.status === 200 && String(reply.headers["content-type"]).startsWith("text/event-stream");
         if (!isStream)
           await receive(

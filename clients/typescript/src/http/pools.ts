@@ -19,31 +19,36 @@ export function descriptorLimit(): number {
 export class Pools {
   /** For renewals and releases, so that no wait takes their connections. */
   readonly holders: Agent;
+  /** Acquires use these, so each of them is opened after a fresh lookup. */
   readonly others: Agent;
+  readonly probes: Agent;
 
   constructor(type: new (options: AgentOptions) => Agent, socketsMax: number, tls: AgentOptions = {}) {
     const options = { keepAlive: true, timeout: IDLE_MS, maxFreeSockets: Math.min(socketsMax / 16, 256), ...tls };
     this.holders = new type(options);
     this.others = new type(options);
+    this.probes = new type(options);
   }
 
   /** Whether a renewal would have to connect, while another connection is ready. */
-  hasOnlyOtherIdle(): boolean {
-    return isEmpty(this.holders.freeSockets) && !isEmpty(this.others.freeSockets);
+  hasOnlyOtherIdle(url: URL): boolean {
+    return !hasIdle(this.holders, url) && hasIdle(this.others, url);
   }
 
   isHolderBusy(): boolean {
-    return !isEmpty(this.holders.sockets);
+    return Object.keys(this.holders.sockets).length > 0;
   }
 
   closeIdle(): void {
     closeIdle(this.holders);
     closeIdle(this.others);
+    closeIdle(this.probes);
   }
 
   close(): void {
     this.holders.destroy();
     this.others.destroy();
+    this.probes.destroy();
   }
 }
 
@@ -51,6 +56,14 @@ export function closeIdle(agent: Partial<Agent> | undefined): void {
   for (const socket of Object.values(agent?.freeSockets ?? {}).flat()) socket?.destroy();
 }
 
-function isEmpty(sockets: Agent["sockets"]): boolean {
-  return Object.keys(sockets).length === 0;
+/** Returns the host as Node's sockets know it, without the brackets of an IPv6 address. */
+export function hostOf(url: URL): string {
+  return url.hostname.replace(/^\[|]$/g, "");
+}
+
+function hasIdle(agent: Agent, url: URL): boolean {
+  const prefix = `${hostOf(url)}:${url.port || (url.protocol === "https:" ? 443 : 80)}:`;
+  return Object.entries(agent.freeSockets).some(
+    ([name, sockets]) => name.startsWith(prefix) && sockets?.some((it) => !it.destroyed),
+  );
 }

@@ -1,6 +1,6 @@
 /** Chooses among the addresses of a name, for one kind of request. */
 
-import dns from "node:dns";
+import dns, { type LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
 
 export class Route {
@@ -17,19 +17,40 @@ export class Route {
   }
 
   /** Node itself tries the next address only if it cannot connect, and a frozen process still accepts connections. */
-  options(node: number): { lookup?: LookupFunction } {
+  options(node: number, resolve: (host: string) => Promise<LookupAddress[]>): { lookup: LookupFunction } {
+    const skipped = this.#skipped.get(node) ?? 0;
+    return {
+      lookup(host, options, done) {
+        resolve(host).then(
+          (found) => respond(found, skipped, options.all, done),
+          (error: Error) => done(error, []),
+        );
+      },
+    };
+  }
+
+  /** A user's agent resolves names in its own way. After a failure, it only gets the addresses in another order. */
+  optionsForUserAgent(node: number): { lookup?: LookupFunction } {
     const skipped = this.#skipped.get(node);
-    return skipped ? { lookup: skipping(skipped) } : {};
+    if (!skipped) return {};
+    return {
+      lookup(host, options, done) {
+        dns.lookup(host, { ...options, all: true }, (error, found) =>
+          error ? done(error, []) : respond(found, skipped, options.all, done),
+        );
+      },
+    };
   }
 }
 
-function skipping(count: number): LookupFunction {
-  return (host, options, done) => {
-    dns.lookup(host, { ...options, all: true }, (error, found = []) => {
-      const at = count % found.length;
-      const first = found[at];
-      if (first && !options.all) done(error, first.address, first.family);
-      else done(error, [...found.slice(at), ...found.slice(0, at)]);
-    });
-  };
+function respond(
+  found: LookupAddress[],
+  skipped: number,
+  wantsAll: boolean | undefined,
+  done: Parameters<LookupFunction>[2],
+): void {
+  const at = skipped % found.length;
+  const first = found[at];
+  if (first && !wantsAll) done(null, first.address, first.family);
+  else done(null, [...found.slice(at), ...found.slice(0, at)]);
 }

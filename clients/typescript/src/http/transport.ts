@@ -3,11 +3,13 @@
 import http from "node:http";
 import https from "node:https";
 import type { ClientOptions } from "../model/options.js";
+import { monotonicClock } from "../time/clock.js";
 import { Certificates } from "./certificates.js";
 import { apiKeySource, type Reloading, reloading } from "./credentials.js";
-import { closeIdle, descriptorLimit, Pools } from "./pools.js";
+import { closeIdle, descriptorLimit, hostOf, Pools } from "./pools.js";
+import { Resolver } from "./resolver.js";
 import { Route } from "./route.js";
-import { Failure, type Purpose, type Reply, type Request, type Transport } from "./wire.js";
+import { Failure, LookupFailure, type Purpose, type Reply, type Request, type Transport } from "./wire.js";
 
 interface Tls {
   readonly certificates: Certificates;
@@ -21,6 +23,8 @@ export class HttpTransport implements Transport {
   readonly #plain: Pools;
   readonly #tls: Reloading<Tls>;
   readonly #apiKey: () => string | undefined;
+  readonly #hosts: readonly string[];
+  readonly #resolver: Resolver;
   readonly #holderRoute = new Route();
   readonly #otherRoute = new Route();
   #tlsPools: Pools | undefined;
@@ -32,6 +36,11 @@ export class HttpTransport implements Transport {
     const texts = String(given).match(/[^\s,]+/g);
     if (!texts) throw new TypeError("endpoints must include at least one node, such as http://127.0.0.1:7101");
     this.endpoints = texts.map((text) => parseEndpoint(text, certs ? "https" : "http"));
+    this.#hosts = this.endpoints.map((endpoint) => hostOf(new URL(endpoint)));
+    this.#resolver = new Resolver(this.#hosts, () => {
+      this.#plain.closeIdle();
+      this.#tlsPools?.closeIdle();
+    });
     this.#apiKey = apiKeySource(options, warn);
     this.#agent = checkAgent(options.agent);
     this.socketsMax = Math.min(
@@ -48,7 +57,8 @@ export class HttpTransport implements Transport {
     this.#tls = reloading(Object.values(files ?? {}), load, warn);
   }
 
-  async send(node: number, { path, body, purpose = "other" }: Request, signal: AbortSignal): Promise<Reply> {
+  async send(node: number, message: Request, signal: AbortSignal): Promise<Reply> {
+    const { path, body, purpose = "other" } = message;
     const url = new URL(this.endpoints[node] + path);
     const tls = url.protocol === "https:" ? this.#currentTls() : undefined;
     const key = this.#apiKey();
@@ -56,9 +66,10 @@ export class HttpTransport implements Transport {
       ...(body && { "content-type": "application/json" }),
       ...(key && { authorization: `Bearer ${key}` }),
     };
-    const agent = this.#agent ?? this.#ownAgent(node, purpose, tls);
-    const route = this.#route(purpose).options(node);
-    const options = { ...tls?.certificates.options, ...route, method: body ? "POST" : "GET", headers, agent };
+    const connection = this.#agent
+      ? { ...this.#route(purpose).optionsForUserAgent(node), agent: this.#agent }
+      : this.#ownConnection(node, message, url, tls);
+    const options = { ...tls?.certificates.options, ...connection, method: body ? "POST" : "GET", headers };
     const response = await new Promise<http.IncomingMessage>((resolve, reject) => {
       const request = (tls ? https : http).request(url, options, resolve);
       // Node's own `signal` option would also destroy a connection that is back in the pool.
@@ -66,19 +77,24 @@ export class HttpTransport implements Transport {
       signal.addEventListener("abort", hangUp);
       request.on("close", () => signal.removeEventListener("abort", hangUp));
       request.on("error", (error: NodeJS.ErrnoException) => {
+        if (error instanceof LookupFailure) return reject(error);
         const cause = tls?.certificates.explain(error);
         reject(cause ? new Failure(cause, "tls") : new Failure(error.message || String(error.code)));
       });
       request.end(body && JSON.stringify(body));
+      // Node runs few lookups at a time, so this request's own must start first.
+      if (!this.#agent) this.#resolver.refresh();
     });
     return { status: response.statusCode ?? 0, headers: response.headers, text: chunks(response) };
   }
 
   reset(node: number, purpose: Purpose, tryBegan: number, now: number): void {
     if (!this.#route(purpose).moveOn(node, tryBegan, now)) return;
+    this.#resolver.noteFailure(this.#hosts[node] ?? "");
     closeIdle(this.#agent);
     for (const pools of [this.#plain, this.#tlsPools]) {
       closeIdle(pools?.others); // Renewals borrow these too.
+      closeIdle(pools?.probes);
       if (purpose !== "other") closeIdle(pools?.holders);
     }
   }
@@ -96,18 +112,23 @@ export class HttpTransport implements Transport {
    * Connecting takes several turns of the event loop, and blocking work makes each turn long. So a renewal borrows a
    * ready connection, and meanwhile its own is opened in the background.
    */
-  #ownAgent(node: number, purpose: Purpose, tls: Tls | undefined): http.Agent {
+  #ownConnection(node: number, request: Request, url: URL, tls: Tls | undefined): http.RequestOptions {
+    const { purpose = "other", isProbe, callBegan = monotonicClock() } = request;
     const pools = tls?.pools ?? this.#plain;
-    if (purpose === "other") return pools.others;
-    if (purpose === "release" || !pools.hasOnlyOtherIdle()) return pools.holders;
+    const fresh = (host: string) => this.#resolver.fresh(host, callBegan);
+    const freshOrKnown = (host: string) => this.#resolver.freshOrKnown(host, callBegan);
+    if (isProbe) return { ...this.#otherRoute.options(node, freshOrKnown), agent: pools.probes };
+    const other = { ...this.#otherRoute.options(node, fresh), agent: pools.others };
+    if (purpose === "other") return other;
+    const holder = { ...this.#holderRoute.options(node, freshOrKnown), agent: pools.holders };
+    if (purpose === "release" || !pools.hasOnlyOtherIdle(url)) return holder;
     if (!pools.isHolderBusy()) {
-      const options = { ...this.#holderRoute.options(node), agent: pools.holders };
-      const opening = (tls ? https : http).get(`${this.endpoints[node]}/readyz`, options);
+      const opening = (tls ? https : http).get(`${this.endpoints[node]}/readyz`, holder);
       opening.on("socket", (socket) => socket.unref());
       opening.on("timeout", () => opening.destroy());
       opening.on("error", () => {}); // The next renewal connects again.
     }
-    return pools.others;
+    return other;
   }
 
   /** Reconnects when the files change, because a node closes or rejects connections with an expired certificate. */

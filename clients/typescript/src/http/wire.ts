@@ -23,6 +23,10 @@ export interface Request {
   readonly path: string;
   readonly body?: Fields;
   readonly purpose?: Purpose;
+  /** Whether it is a readiness check. */
+  readonly isProbe?: boolean;
+  /** When the first try of its call began, on the monotonic clock. */
+  readonly callBegan?: number;
 }
 
 /** A request whose success `read` understands. It returns undefined for a response that is not the expected one. */
@@ -62,6 +66,9 @@ export class Failure extends Error {
     super(message);
   }
 }
+
+/** The request was not sent, because the endpoint's host name has not been resolved. */
+export class LookupFailure extends Failure {}
 
 export const ANSWER_LENGTH_MAX = 64 << 20;
 

@@ -1,0 +1,179 @@
+/**
+ * Looks up host names in the background, so that a lookup outlives the try that began it.
+ *
+ * An acquire needs a fresh lookup, because a remembered address may now belong to another cluster. Holders cannot wait
+ * for slow DNS, so they fall back to the last known addresses.
+ *
+ * Node cannot cancel a lookup of the system's resolver, and does not exit until it has ended. Each name therefore has one
+ * lookup at a time, and a lookup that only updates working addresses is skipped unless a name server responds quickly.
+ */
+
+import dns, { type LookupAddress } from "node:dns";
+import { isIP } from "node:net";
+import { monotonicClock as now } from "../time/clock.js";
+import { wait } from "../time/wait.js";
+import { LookupFailure } from "./wire.js";
+
+/** How long a holder waits for a lookup before it uses the last known addresses. */
+const SLOW_MS = 200;
+/** How long a try waits for a lookup. It is less than the try's timeout, so that the error names the cause. */
+const TRY_WAIT_MS = 800;
+const LATE_RESULT_AGE_MAX_MS = 10_000;
+const REFRESH_MS = 60_000;
+const RETRY_MS = 5000;
+
+interface Result {
+  readonly began: number;
+  readonly ended: number;
+  readonly addresses?: LookupAddress[];
+  readonly error?: Error;
+}
+
+export class Resolver {
+  readonly #hosts = new Map<string, Host>();
+
+  /** `onMoved` is called when connections to remembered addresses may have turned out to be wrong. */
+  constructor(names: readonly string[], onMoved: () => void) {
+    for (const name of names) if (!isIP(name)) this.#hosts.set(name, new Host(name, onMoved));
+  }
+
+  /** Keeps the addresses of all endpoints known, so that a holder can fail over without DNS. */
+  refresh(): void {
+    for (const host of this.#hosts.values()) if (now() >= host.refreshAt) void host.refresh();
+  }
+
+  /** Returns the result of a lookup that has ended during this call, or throws `LookupFailure`. */
+  async fresh(name: string, callBegan: number): Promise<LookupAddress[]> {
+    const host = this.#host(name);
+    const late = host.lateResult(callBegan);
+    if (late) return late;
+    const began = now();
+    const lookup = host.lookUp();
+    if (!(await wait(now, { until: began + SLOW_MS, or: lookup }))) {
+      // The next try goes to another endpoint, and should not have to start from the beginning.
+      for (const other of this.#hosts.values()) if (!other.hasResultSince(callBegan)) void other.lookUp();
+      if (!(await wait(now, { until: began + TRY_WAIT_MS, or: lookup }))) {
+        throw new LookupFailure(`cannot resolve ${name}: the DNS lookup has not finished`);
+      }
+    }
+    const { addresses, error } = await lookup;
+    if (!addresses) throw new LookupFailure(error?.message ?? `cannot resolve ${name}`);
+    return addresses;
+  }
+
+  /** Like `fresh`, but returns the last known addresses if the lookup is slow or fails. */
+  async freshOrKnown(name: string, callBegan: number): Promise<LookupAddress[]> {
+    const host = this.#host(name);
+    if (host.known.length === 0) return this.fresh(name, callBegan);
+    const lookup = host.mayHaveMoved ? host.lookUp() : host.refresh();
+    const began = now();
+    await wait(now, { until: Math.min(host.pendingSince, began) + SLOW_MS, or: lookup });
+    host.isGuess ||= host.resolvedAt < began;
+    return host.known;
+  }
+
+  /** Makes the next connection of a holder look the name up, even if DNS is slow. */
+  noteFailure(name: string): void {
+    const host = this.#hosts.get(name);
+    if (host) host.mayHaveMoved = true;
+  }
+
+  #host(name: string): Host {
+    const host = this.#hosts.get(name);
+    if (!host) throw new LookupFailure(`${name} is not the host name of an endpoint`);
+    return host;
+  }
+}
+
+class Host {
+  /** From the last successful lookup. */
+  known: LookupAddress[] = [];
+  resolvedAt = -Infinity;
+  /** Whether a connection has used the known addresses since then, without the confirmation of a lookup. */
+  isGuess = false;
+  mayHaveMoved = false;
+  pendingSince = Infinity;
+  refreshAt = -Infinity;
+  readonly #name: string;
+  readonly #onMoved: () => void;
+  #pending: Promise<Result> | undefined;
+  #refreshing: Promise<unknown> | undefined;
+  #last: Result | undefined;
+
+  constructor(name: string, onMoved: () => void) {
+    this.#name = name;
+    this.#onMoved = onMoved;
+  }
+
+  hasResultSince(callBegan: number): boolean {
+    return this.#last !== undefined && this.#last.ended >= Math.max(callBegan, now() - LATE_RESULT_AGE_MAX_MS);
+  }
+
+  /** A slow result also serves the later tries of a call that was waiting for it. */
+  lateResult(callBegan: number): LookupAddress[] | undefined {
+    const last = this.#last;
+    return last && last.ended - last.began >= SLOW_MS && this.hasResultSince(callBegan) ? last.addresses : undefined;
+  }
+
+  lookUp(): Promise<Result> {
+    this.#pending ??= this.#run();
+    return this.#pending;
+  }
+
+  /** Looks the name up, unless that has been done before and DNS is now slow. */
+  refresh(): Promise<unknown> {
+    if (this.#pending || !this.#last || this.#name === "localhost") return this.lookUp();
+    this.refreshAt = now() + RETRY_MS;
+    this.#refreshing ??= respondsQuickly(this.#name).then((isQuick) => {
+      this.#refreshing = undefined;
+      return isQuick ? this.lookUp() : undefined;
+    });
+    return this.#refreshing;
+  }
+
+  async #run(): Promise<Result> {
+    const began = now();
+    this.pendingSince = began;
+    this.refreshAt = Infinity;
+    const outcome = await systemLookup(this.#name).then(
+      (addresses) => ({ addresses }),
+      (error: Error) => ({ error }),
+    );
+    const result: Result = { began, ended: now(), ...outcome };
+    this.#last = result;
+    this.#pending = undefined;
+    this.pendingSince = Infinity;
+    this.refreshAt = result.ended + (result.addresses ? REFRESH_MS : RETRY_MS);
+    if (result.addresses) this.#update(result.addresses);
+    return result;
+  }
+
+  #update(addresses: LookupAddress[]): void {
+    const hasMoved = this.isGuess && this.known.some((old) => !addresses.some((it) => it.address === old.address));
+    this.known = addresses;
+    this.resolvedAt = now();
+    this.isGuess = false;
+    this.mayHaveMoved = false;
+    if (hasMoved) this.#onMoved();
+  }
+}
+
+/** Uses the same hints as `net.connect`. */
+function systemLookup(name: string): Promise<LookupAddress[]> {
+  const hints = process.platform === "win32" ? 0 : dns.ADDRCONFIG;
+  return new Promise((resolve, reject) => {
+    dns.lookup(name, { all: true, hints }, (error, addresses) => (error ? reject(error) : resolve(addresses)));
+  });
+}
+
+/** This query can be cancelled. Its result is useless, because it ignores the hosts file and the search domains. */
+async function respondsQuickly(name: string): Promise<boolean> {
+  try {
+    const servers = new dns.promises.Resolver();
+    const isQuick = await wait(now, { until: now() + SLOW_MS, or: servers.resolve4(name) });
+    servers.cancel();
+    return isQuick;
+  } catch {
+    return true; // This runtime has only the system's resolver.
+  }
+}
