@@ -187,7 +187,8 @@ final class Attempt {
         while (true) {
             Node node = cluster.current();
             long waitMs = Math.min(Math.max(waitEnd - scheduler.now(), 0), REQUEST_WAIT_MAX_MS);
-            Exchange exchange = node.exchange(target.acquire(token, options, waitMs), target.grantFor(token));
+            Exchange exchange =
+                    node.exchange(retries.tryOf(target.acquire(token, options, waitMs)), target.grantFor(token));
             exchanges.removeIf(it -> it.outcome().isDone());
             exchanges.add(exchange);
             scheduler.execute(exchange);

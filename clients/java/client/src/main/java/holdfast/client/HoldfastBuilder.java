@@ -163,7 +163,7 @@ public final class HoldfastBuilder {
         String urls =
                 endpoints != null ? endpoints : variable("HOLDFAST_ENDPOINTS").orElse("127.0.0.1:7101");
         List<Endpoint> nodes = Endpoint.parseAll(urls, context == null ? "http" : "https");
-        return build(nodes, new HttpTransport(context, key, httpCustomizer));
+        return build(nodes, new HttpTransport(nodes, context, key, httpCustomizer));
     }
 
     Holdfast build(List<Endpoint> nodes, Transport transport) {

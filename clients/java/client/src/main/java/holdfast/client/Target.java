@@ -114,7 +114,7 @@ record Target(Kind kind, List<String> names) {
 
     /** Omits the names: with them, the cluster releases nothing if one of the locks is not held. */
     Request releaseRest(String token) {
-        return new Request(Lane.GENERAL, release(token).path(), Map.of("token", token));
+        return new Request(Lane.BACKGROUND, release(token).path(), Map.of("token", token));
     }
 
     Request request(Lane lane, String action, String token, Map<String, Object> fields) {

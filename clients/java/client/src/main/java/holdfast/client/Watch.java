@@ -113,7 +113,7 @@ public final class Watch implements AutoCloseable {
         var retries = new Retries(cluster);
         long deadline = scheduler.now() + cluster.timeoutMs();
         while (scheduler.now() < deadline && !retries.isHopeless()) {
-            Connection started = start();
+            Connection started = start(retries);
             CompletableFuture<OptionalLong> opened = started.events().whenOpened();
             await(
                     scheduler.now() + retries.tryTimeoutMs(),
@@ -135,11 +135,11 @@ public final class Watch implements AutoCloseable {
         throw Errors.of(retries.summary());
     }
 
-    private Connection start() {
+    private Connection start(Retries retries) {
         Node node = cluster.current();
         var events = new EventBuffer(scheduler::now);
         Request request = Request.get(since.isPresent() ? path + "&since=" + since.getAsLong() : path);
-        var started = new Connection(node, node.stream(request, events), events);
+        var started = new Connection(node, node.stream(retries.tryOf(request), events), events);
         connection = started;
         checkOpen();
         scheduler.execute(started.exchange());

@@ -6,7 +6,9 @@ import static java.time.Duration.ofHours;
 import static java.time.Duration.ofMillis;
 import static java.time.Duration.ofMinutes;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.junit.jupiter.api.Assumptions.assumeTrue;
 
+import holdfast.conformance.Driver;
 import holdfast.testbed.Balancer;
 import holdfast.testbed.Nodes;
 import holdfast.testbed.Sandbox;
@@ -17,15 +19,36 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.Security;
 import java.util.HashSet;
+import java.util.List;
 import java.util.Set;
 import java.util.UUID;
 import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 class NameServiceTest {
+    private static final int SKIPPED = 77;
+
     @AutoClose
     final Sandbox sandbox = new Sandbox();
+
+    @Test
+    void hostNamesWorkWhileDnsIsSlowOrDown() {
+        // The JVM's cache would hide what the name server does.
+        Path noCache = sandbox.write("security", "networkaddress.cache.ttl=0\nnetworkaddress.cache.negative.ttl=0\n");
+        Sandbox.Child check = sandbox.start(
+                Sandbox.REPOSITORY.resolve("clients/conformance/hostnames/check.py"),
+                List.of("--binary", Nodes.PROGRAM, "--jobs=3", "--"),
+                Sandbox.quick(Sandbox.JAVA),
+                "-XX:-UsePerfData",
+                "-Djava.security.properties=" + noCache,
+                "-cp",
+                locationOf(Holdfast.class) + ":" + locationOf(Driver.class),
+                Driver.class.getName());
+        assumeTrue(check.awaitStatus() != SKIPPED, check::output);
+        check.finish();
+    }
 
     @ParameterizedTest
     @ValueSource(strings = {"http", "https"})
@@ -43,6 +66,12 @@ class NameServiceTest {
                 Program.class.getName(),
                 scheme + "://locks.test:" + node.getPort(),
                 node.getHostString());
+    }
+
+    /** A JVM starts faster with a short class path. */
+    private static Path locationOf(Class<?> type) {
+        return Sandbox.unchecked(() ->
+                Path.of(type.getProtectionDomain().getCodeSource().getLocation().toURI()));
     }
 
     /** Resolves host names from the file "hosts", without a cache. */

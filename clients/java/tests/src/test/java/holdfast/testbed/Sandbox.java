@@ -137,9 +137,12 @@ public final class Sandbox implements AutoCloseable {
             process.getOutputStream().close();
         }
 
+        public int awaitStatus() {
+            return unchecked(process::waitFor);
+        }
+
         public String finish() {
-            int status = unchecked(process::waitFor);
-            assertThat(status).as(this::output).isZero();
+            assertThat(awaitStatus()).as(this::output).isZero();
             return output();
         }
     }

@@ -79,7 +79,7 @@ public final class Call {
     }
 
     private void tryAt(Node node) {
-        Exchange exchange = node.exchange(request, usable);
+        Exchange exchange = node.exchange(retries.tryOf(request), usable);
         open.add(exchange);
         if (outcome.isDone()) {
             return;

@@ -55,6 +55,9 @@ public final class Node {
         transport.avoidAddress(endpoint, exchange.beganNanos());
         if (failure.mayHaveHappened()) {
             transport.avoidConnections(exchange.lane(), exchange.beganNanos());
+            if (exchange.lane() == Lane.GENERAL) { // The readiness checks of its waiters take the same way.
+                transport.avoidConnections(Lane.BACKGROUND, exchange.beganNanos());
+            }
         }
     }
 
@@ -62,7 +65,7 @@ public final class Node {
     public synchronized CompletableFuture<Boolean> probe() {
         if (probe.isDone() && scheduler.now() >= nextProbe) {
             nextProbe = scheduler.now() + PROBE_REUSE_MS;
-            var exchange = new Exchange(Lane.GENERAL, this::askReadiness, body -> true, scheduler.now());
+            var exchange = new Exchange(Lane.BACKGROUND, this::askReadiness, body -> true, scheduler.now());
             Futures.always(
                     exchange.outcome(), scheduler.at(scheduler.now() + PROBE_TIMEOUT_MS, exchange::hangUp)::cancel);
             probe = exchange.outcome().thenApply(Outcome.Answer.class::isInstance);
@@ -72,7 +75,7 @@ public final class Node {
     }
 
     private Transport.Response askReadiness() throws IOException, InterruptedException {
-        Transport.Response response = transport.send(endpoint, Request.get("/readyz"));
+        Transport.Response response = transport.send(endpoint, new Request(Lane.BACKGROUND, "/readyz", Map.of()));
         // A proxy that does not pass this path on says nothing about the node.
         return response.status() < 500 ? new Transport.Response(200, Json.EMPTY) : response;
     }

@@ -2,6 +2,7 @@ package holdfast.client.internal.failover;
 
 import holdfast.client.internal.failover.Outcome.Cause;
 import holdfast.client.internal.failover.Outcome.Failure;
+import holdfast.client.internal.http.Request;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.StringJoiner;
@@ -19,6 +20,7 @@ public final class Retries {
 
     private final Cluster cluster;
     private final Map<Node, Failure> failures = new LinkedHashMap<>();
+    private final long beganNanos = System.nanoTime();
     private long tryTimeoutMs = 1000;
     private long pauseMs = PAUSE_MIN_MS;
     private boolean mayHaveHappened;
@@ -38,6 +40,11 @@ public final class Retries {
             node.avoidWayOf(exchange, failure);
             cluster.moveOnFrom(node);
         }
+    }
+
+    /** Marks a request as a try of this call. */
+    public Request tryOf(Request request) {
+        return request.inCallSince(beganNanos);
     }
 
     public synchronized long tryTimeoutMs() {

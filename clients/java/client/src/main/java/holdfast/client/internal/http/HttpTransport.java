@@ -14,8 +14,6 @@ import java.net.http.HttpResponse.BodySubscribers;
 import java.util.ArrayDeque;
 import java.util.Base64;
 import java.util.List;
-import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Flow;
 import java.util.function.Consumer;
 import java.util.function.Supplier;
@@ -32,15 +30,17 @@ public final class HttpTransport implements Transport {
     private final @Nullable Supplier<SSLContext> tls;
     private final @Nullable Supplier<String> apiKey;
     private final Pools pools;
-    private final Map<Endpoint, Routes> routes = new ConcurrentHashMap<>();
+    private final Resolver resolver;
 
     public HttpTransport(
+            List<Endpoint> endpoints,
             @Nullable Supplier<SSLContext> tls,
             @Nullable Supplier<String> apiKey,
             Consumer<HttpClient.Builder> customizer) {
         this.tls = tls;
         this.apiKey = apiKey;
         this.pools = new Pools(tls == null ? null : tls.get(), customizer);
+        this.resolver = new Resolver(endpoints, pools::retire);
     }
 
     @Override
@@ -63,7 +63,7 @@ public final class HttpTransport implements Transport {
 
     @Override
     public void avoidAddress(Endpoint endpoint, long beganNanos) {
-        routesTo(endpoint).moveOn(beganNanos);
+        resolver.routesTo(endpoint).moveOn(beganNanos);
     }
 
     @Override
@@ -73,6 +73,7 @@ public final class HttpTransport implements Transport {
 
     @Override
     public void close() {
+        resolver.close();
         pools.close();
     }
 
@@ -80,8 +81,7 @@ public final class HttpTransport implements Transport {
             throws IOException, InterruptedException {
         HttpRequest message = message(endpoint, request);
         // A proxy resolves the name itself.
-        var untried = new ArrayDeque<>(
-                pools.hasProxy() ? List.of(Route.BY_NAME) : routesTo(endpoint).resolve(request.lane()));
+        var untried = new ArrayDeque<>(pools.hasProxy() ? List.of(Route.BY_NAME) : resolver.resolve(endpoint, request));
         while (true) {
             Route route = untried.remove();
             Pool pool = pools.retain(request.lane(), route, tls == null ? null : tls.get());
@@ -92,15 +92,11 @@ public final class HttpTransport implements Transport {
                 if (untried.isEmpty()) {
                     throw e;
                 }
-                routesTo(endpoint).prefer(untried.element());
+                resolver.routesTo(endpoint).prefer(untried.element());
             } finally {
                 pool.release();
             }
         }
-    }
-
-    private Routes routesTo(Endpoint endpoint) {
-        return routes.computeIfAbsent(endpoint, it -> new Routes(it, pools::retire));
     }
 
     private HttpRequest message(Endpoint endpoint, Request request) {

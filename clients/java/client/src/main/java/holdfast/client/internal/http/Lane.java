@@ -4,5 +4,8 @@ package holdfast.client.internal.http;
 public enum Lane {
     RENEWAL,
     RELEASE,
+    /** Readiness checks, and releases that clean up after a failure. */
+    BACKGROUND,
+    /** Acquires and all other requests. Only these never connect to a remembered address. */
     GENERAL
 }

@@ -18,9 +18,9 @@ final class Pools {
     private @Nullable SSLContext context;
     private boolean isClosed;
 
-    private record Key(boolean isGeneral, Route route) {
-        Key(Lane lane, Route route) {
-            this(lane == Lane.GENERAL, route);
+    private record Key(Lane lane, Route route) {
+        Key {
+            lane = lane == Lane.RELEASE ? Lane.RENEWAL : lane;
         }
     }
 

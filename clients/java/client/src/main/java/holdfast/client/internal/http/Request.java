@@ -5,8 +5,20 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 import java.net.URLEncoder;
 import java.util.Map;
 
-/** A GET request, or a POST request if it has a body. Every API request is safe to retry. */
-public record Request(Lane lane, String path, Map<String, Object> body) {
+/**
+ * A GET request, or a POST request if it has a body. Every API request is safe to retry.
+ *
+ * @param callBeganNanos the {@link System#nanoTime} of its call's first try
+ */
+public record Request(Lane lane, String path, Map<String, Object> body, long callBeganNanos) {
+    public Request(Lane lane, String path, Map<String, Object> body) {
+        this(lane, path, body, System.nanoTime());
+    }
+
+    public Request inCallSince(long nanoTime) {
+        return new Request(lane, path, body, nanoTime);
+    }
+
     public static Request get(String path) {
         return new Request(Lane.GENERAL, path, Map.of());
     }
