@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -95,9 +96,15 @@ func newSettings(options []ClientOption) (settings, error) {
 	)
 }
 
+// peerAddress matches an item of --initial-cluster.
+var peerAddress = regexp.MustCompile(`^(?:\w+://)?(\d+=[^@]*)$`)
+
 func (s *settings) nodes() ([]*node, error) {
 	var nodes []*node
 	for _, text := range strings.Fields(strings.ReplaceAll(strings.Join(s.endpoints, " "), ",", " ")) {
+		if peer := peerAddress.FindStringSubmatch(text); peer != nil {
+			return nil, invalid("%q is not a valid endpoint: ID=HOST:PORT is a peer address, and clients need the client port", peer[1])
+		}
 		if !strings.Contains(text, "://") && s.certs != "" {
 			text = "https://" + text
 		} else if !strings.Contains(text, "://") {

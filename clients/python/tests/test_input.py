@@ -56,6 +56,8 @@ def test_a_bad_option_is_named_before_anything_is_sent(locks, arguments, message
     [
         ({"endpoints": " ,"}, "at least one"),
         ({"endpoints": "redis://127.0.0.1"}, "scheme"),
+        ({"endpoints": "1=127.0.0.1:7201"}, "is a peer address"),
+        ({"endpoints": "1=[::1]:7201"}, "is a peer address"),
         ({"endpoints": "http://127.0.0.1:x"}, "is not a valid endpoint"),
         ({"endpoints": "http://me:secret/1@127.0.0.1"}, "percent-encode"),
         ({"endpoints": "http://me:secret,1@127.0.0.1"}, "percent-encode"),

@@ -50,6 +50,7 @@ test("a wrong argument gets an error that names field and limit", async () => {
     [() => locks.adopt("hft1_cut"), /ticket/],
     [() => new Client("http://n1"), /options must be an object/],
     [() => new Client({ endpoints: "ftp://n1" }), /is not a valid endpoint/],
+    [() => new Client({ endpoints: "1=127.0.0.1:7201" }), /is a peer address/],
     [() => new Client({ endpoints: [] }), /at least one node/],
   ]) {
     await assert.rejects(async () => call(), message);

@@ -17,6 +17,7 @@ func TestBadSettingsAreNamedWithoutTheirSecrets(t *testing.T) {
 	for want, option := range map[string]holdfast.ClientOption{
 		"at least one node":     holdfast.WithEndpoints(),
 		"not a valid endpoint":  holdfast.WithEndpoints("ftp://user:secret@n1"),
+		"is a peer address":     holdfast.WithEndpoints("1=127.0.0.1:7201"),
 		"ca.crt":                holdfast.WithCerts(t.TempDir()),
 		"begins with hfk_":      holdfast.WithAPIKey("secret"),
 		"a key, not a path":     holdfast.WithAPIKeyFile("hfk_secret"),

@@ -157,6 +157,10 @@ async function* chunks(response: http.IncomingMessage): AsyncGenerator<string> {
 
 function parseEndpoint(text: string, defaultScheme: string): string {
   if (text.includes("@")) throw new TypeError("an endpoint must not contain credentials; use apiKey instead");
+  if (/^(\w+:\/\/)?\d+=/.test(text)) {
+    const why = "ID=HOST:PORT is a peer address, and clients need the client port";
+    throw new TypeError(`${JSON.stringify(text)} is not a valid endpoint: ${why}`);
+  }
   const full = text.includes("://") ? text : `${defaultScheme}://${text}`;
   const url = URL.canParse(full) ? new URL(full) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.search || url.hash) {

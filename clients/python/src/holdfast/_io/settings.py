@@ -31,6 +31,8 @@ class Endpoint:
         if "@" in text:
             raise ValueError(_UNENCODED_CREDENTIALS)
         try:
+            if re.match(r"(\w+://)?\d+=", text):
+                raise ValueError("ID=HOST:PORT is a peer address, and clients need the client port")
             parts = urlsplit(text if "://" in text else f"{default_scheme}://{text}")
             if parts.scheme not in ("http", "https"):
                 raise ValueError("its scheme is not http or https")

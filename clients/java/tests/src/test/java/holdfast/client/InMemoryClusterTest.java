@@ -53,6 +53,7 @@ class InMemoryClusterTest extends Contract {
         assertThatThrownBy(() -> locks.lock("\ud800")).hasMessageContaining("surrogates");
         assertThatThrownBy(() -> locks.tryLock(name, PLAIN.maxWait(ofSeconds(1))))
                 .hasMessageContaining("never waits");
+        assertThatThrownBy(() -> Holdfast.connect("1=127.0.0.1:7201")).hasMessageContaining("is a peer address");
         assertThatThrownBy(() -> Holdfast.connect("ftp://me:secret@127.0.0.1"))
                 .hasMessageContaining("must look like")
                 .hasMessageNotContaining("secret");

@@ -25,6 +25,10 @@ public record Endpoint(String url, @Nullable String userInfo) {
     private static Endpoint parse(String text) {
         String url = text.replaceFirst("://.*@", "://").replaceFirst("/+$", "");
         String advice = "The endpoint " + url + " must look like http://127.0.0.1:7101";
+        if (url.matches("\\w+://\\d+=.*")) {
+            throw new IllegalArgumentException(
+                    advice + ": ID=HOST:PORT is a peer address, and clients need the client port");
+        }
         URI uri;
         try {
             uri = new URI(text).parseServerAuthority();
