@@ -35,6 +35,11 @@ pub struct Process {
 }
 
 impl Process {
+    /// Whether the program has this name, which must be at most 15 bytes long.
+    pub fn has_name(&self, name: &str) -> bool {
+        self.name.split(|byte| *byte == 0).next() == Some(name.as_bytes())
+    }
+
     /// The number that [`set_tag`](crate::set_tag) gave to this process or to an ancestor, or 0 if there is none.
     pub fn tag(&self) -> u64 {
         self.rss_limit.checked_sub(TAG_BASE).filter(|tag| *tag < TAG_BASE).unwrap_or(0)

@@ -39,7 +39,7 @@ use serde_json::Value;
 use self::args::RunArgs;
 pub(crate) use self::args::{ElectArgs, LockArgs, name_is_missing};
 use self::command::NotStarted;
-use self::descendants::Descendants;
+use self::descendants::{Descendants, OtherChildren};
 use self::job::JobState;
 use self::lease::StopTimes;
 use self::signals::Signals;
@@ -130,6 +130,7 @@ fn run_on_this_thread(
     args: &RunArgs,
     matches: Option<&ArgMatches>,
 ) -> Result<Outcome, Failure> {
+    let other_children = OtherChildren::at_startup();
     let wait = resolve_wait(args.wait, args.no_wait, matches)?;
     let mask = SignalMask::block(libc::SIGTTOU); // To handle the terminal from the background.
     runtime::for_client()?.block_on(async {
@@ -148,7 +149,7 @@ fn run_on_this_thread(
             Err(error) => return Err(not_acquired(args, error, stopped_by, &reporter)),
         };
         let is_once = target.is_once();
-        under_lock(args, &client, guard, &mut signals, mask, is_once).await.map(Outcome::Ran)
+        under_lock(args, &client, guard, &mut signals, mask, other_children, is_once).await.map(Outcome::Ran)
     })
 }
 
@@ -303,9 +304,10 @@ async fn under_lock(
     mut guard: Guard,
     signals: &mut Signals,
     mask: SignalMask,
+    other_children: OtherChildren,
     is_once: bool,
 ) -> Result<ExitCode, Failure> {
-    let ended = supervise(args, client, &guard, signals, mask).await;
+    let ended = supervise(args, client, &guard, signals, mask, other_children).await;
     let is_late = ended.as_ref().is_ok_and(|ended| ended.lost);
     // A failed run does not count, so another machine may retry it.
     let is_done = is_once && ended.as_ref().is_ok_and(|ended| !ended.lost && ended.status.success());
@@ -324,11 +326,12 @@ async fn supervise(
     guard: &Guard,
     signals: &mut Signals,
     mask: SignalMask,
+    other_children: OtherChildren,
 ) -> Result<Ended, Failure> {
     let clock = client.clock();
     let descendants = match holdfast_os::adopt_orphans() {
         // The line of this hold in HOLDFAST_HOLDS is inherited even through a nested `holdfast lock`.
-        Ok(()) => Descendants::new(holds_text(&guard.grants()[..1], &[])),
+        Ok(()) => Descendants::new(holds_text(&guard.grants()[..1], &[]), other_children),
         // qemu does not emulate the call. Orphans then go to init, as on macOS.
         Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => None,
         Err(error) => return Err(Failure::other(format!("cannot adopt orphans: {error}"))),

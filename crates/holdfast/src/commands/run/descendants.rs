@@ -48,8 +48,8 @@ pub(crate) enum Scan {
 
 /// Which children this process can have that do not descend from the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OtherChildren {
-    /// Only the watchdog.
+pub(crate) enum OtherChildren {
+    /// Only the watchdog and host name lookups.
     None,
     /// As PID 1, it adopts the orphans of commands such as `docker exec`, which are outside of its session.
     InOtherSessions,
@@ -57,16 +57,23 @@ enum OtherChildren {
     InAnySession,
 }
 
+impl OtherChildren {
+    /// Must be called before the first host name lookup, which may start a child.
+    pub(crate) fn at_startup() -> Self {
+        let own = holdfast_os::own_process().map(|process| (process.pid, process.session));
+        match (system::has_children(), own) {
+            // All sessions from outside of the PID namespace have the id 0.
+            (true, _) | (false, Some((1, 0))) => Self::InAnySession,
+            (false, Some((1, _))) => Self::InOtherSessions,
+            (false, _) => Self::None,
+        }
+    }
+}
+
 impl Descendants {
     /// Must be called before the watchdog and the command start. Returns `None` if there is no usable `/proc`.
-    pub(crate) fn new(marker: String) -> Option<Self> {
+    pub(crate) fn new(marker: String, other_children: OtherChildren) -> Option<Self> {
         let supervisor = holdfast_os::own_process()?;
-        let other_children = match (system::has_children(), supervisor.pid, supervisor.session) {
-            // All sessions from outside of the PID namespace have the id 0.
-            (true, _, _) | (false, 1, 0) => OtherChildren::InAnySession,
-            (false, 1, _) => OtherChildren::InOtherSessions,
-            (false, _, _) => OtherChildren::None,
-        };
         let roles = Roles::new().ok()?;
         holdfast_os::set_tag(supervisor.pid, tag(&supervisor, Role::Job));
         Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles })
@@ -152,6 +159,9 @@ impl Descendants {
             return Some(Role::Daemon);
         }
         if self.is_adopted(process) {
+            if self.is_own_lookup(process) {
+                return Some(Role::Unrelated);
+            }
             return self.is_from_command(process).then(|| self.role_of_orphan(process, scan));
         }
         let parent = holdfast_os::find_process(process.parent);
@@ -181,6 +191,13 @@ impl Descendants {
         // A parent with a handler may have had the signal from a wrapper such as `su`.
         parent.handles(libc::SIGTERM)
             || std::iter::successors(Some(parent), parent_outside_group).any(|it| self.is_signalled(&it))
+    }
+
+    /// Whether a child of the supervisor is the `getent` with which the static binary looks up a host name.
+    fn is_own_lookup(&self, child: &Process) -> bool {
+        child.has_name("getent")
+            && child.group == child.pid
+            && !holdfast_os::environment_contains(child.pid, &self.marker)
     }
 
     /// Whether a child of the supervisor is known to descend from the command.
