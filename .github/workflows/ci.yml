@@ -27,7 +27,7 @@ jobs:
           - name: clients
             stages: python typescript go java clients redis
           - name: deployments
-            stages: openapi helm manifests services archives
+            stages: openapi helm manifests services archives static
     steps:
       - uses: actions/checkout@v5
         with:
