@@ -30,6 +30,8 @@ CREATE OR REPLACE FUNCTION holdfast_guard(guarded_lock text, claimed bigint) RET
 LANGUAGE plpgsql AS $$
 DECLARE
     newest bigint;
+    digest text COLLATE "C";
+    setting text;
 BEGIN
     INSERT INTO holdfast_fences AS known (lock_name, fence) VALUES (guarded_lock, claimed)
     ON CONFLICT (lock_name) DO UPDATE SET fence = excluded.fence WHERE known.fence <= excluded.fence;
@@ -37,6 +39,14 @@ BEGIN
         SELECT known.fence INTO newest FROM holdfast_fences AS known WHERE known.lock_name = guarded_lock;
         RAISE EXCEPTION 'stale fence: % is lower than %, the highest fence seen for this lock', claimed, newest
             USING ERRCODE = 'STALE';
+    END IF;
+
+    -- On a server whose transaction ids may wrap around, holdfast_require_guard also needs a record of the lock's name.
+    -- The records are spread over 256 transaction-local settings, so that each setting stays short.
+    IF txid_current() > 2147483647 AND current_setting('server_version_num')::int >= 130000 THEN
+        digest := encode(sha256(convert_to(format('%I.%s', current_schema(), guarded_lock), getdatabaseencoding())), 'hex');
+        setting := 'holdfast.guarded_' || left(digest, 2);
+        PERFORM set_config(setting, concat(replace(current_setting(setting, true), digest, ''), digest), true);
     END IF;
 END
 $$;
@@ -53,9 +63,9 @@ AS $$
 DECLARE
     required_lock text := lock_prefix || lock_suffix::text;
     own_xid bigint := pg_current_xact_id()::text::bigint;
-    fences oid;
     distance bigint;
     is_guarded boolean;
+    digest text COLLATE "C";
 BEGIN
     IF required_lock IS NULL THEN
         RAISE EXCEPTION 'unguarded write to %: the row has no lock, because its lock column is NULL', written_table
@@ -64,7 +74,7 @@ BEGIN
 
     -- A guard that passes always writes the lock's row. The row's xmin has only the low 32 bits of the writer's
     -- transaction id, so compute how far it is ahead of our own id, modulo 2^32.
-    SELECT known.tableoid, (known.xmin::text::bigint - own_xid) & 4294967295 INTO fences, distance
+    SELECT (known.xmin::text::bigint - own_xid) & 4294967295 INTO distance
     FROM holdfast_fences AS known WHERE known.lock_name = required_lock COLLATE "C";
     is_guarded := distance = 0;
 
@@ -77,9 +87,10 @@ BEGIN
         END;
     END IF;
 
-    -- After a wraparound, a frozen row's xmin can equal a current id. The row is not ours if we have written no fences.
-    IF is_guarded AND own_xid > 4294967295 AND current_setting('track_counts')::boolean THEN
-        is_guarded := pg_stat_get_xact_tuples_inserted(fences) + pg_stat_get_xact_tuples_updated(fences) > 0;
+    -- After a wraparound, a frozen row's xmin can equal a current id, so look for the guard's record as well.
+    IF is_guarded AND own_xid > 2147483647 THEN
+        digest := encode(sha256(convert_to(format('%I.%s', current_schema(), required_lock), getdatabaseencoding())), 'hex');
+        is_guarded := strpos(current_setting('holdfast.guarded_' || left(digest, 2), true), digest) > 0;
     END IF;
 
     IF is_guarded THEN

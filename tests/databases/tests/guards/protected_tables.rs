@@ -312,13 +312,26 @@ fn a_frozen_fence_from_before_a_wraparound_is_not_mistaken_for_a_guard() {
     expect(&mut first, UNGUARDED, INSERT);
     begin(&mut second, next_epoch - 1);
     begin(&mut same_id, next_epoch);
-    expect(&mut second, UNGUARDED, INSERT);
-    expect(&mut same_id, UNGUARDED, INSERT);
+    for (client, other_lock) in [(&mut second, "nightly"), (&mut same_id, "Nightly-invoices")] {
+        for before in [
+            "SELECT 1".to_owned(),
+            "SET track_counts = off".to_owned(),
+            format!("SELECT holdfast_guard('{other_lock}', 7)"),
+            format!("SAVEPOINT b; {GUARD}; ROLLBACK TO b"),
+        ] {
+            expect(client, UNGUARDED, &format!("SAVEPOINT a; {before}; {INSERT}"));
+            expect(client, OK, "ROLLBACK TO a");
+        }
+        expect(client, OK, &format!("{GUARD}; {INSERT}; ROLLBACK TO a"));
+    }
 
     for before in ["", "SAVEPOINT a;", "SET track_counts = off;"] {
         expect_under(&mut open(), &[], OK, &format!("{before} {GUARD}; {INSERT}"));
     }
-    expect_under(&mut open(), &["stock/new"], OK, "INSERT INTO stock VALUES ('new')");
+    let grants = "CREATE ROLE writer; GRANT SELECT, INSERT, UPDATE ON holdfast_fences, stock TO writer";
+    let guards = "SELECT holdfast_guard('stock/' || sku, 7) FROM generate_series(1, 1000) AS sku";
+    let writes = "INSERT INTO stock SELECT generate_series(1, 1000)";
+    expect(&mut open(), OK, &format!("{grants}; SET ROLE writer; {guards}; {guards}; {writes}"));
 }
 
 #[test]
