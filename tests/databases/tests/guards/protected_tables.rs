@@ -292,6 +292,18 @@ fn protection_survives_maintenance_and_a_restore() {
 }
 
 #[test]
+fn the_recipe_for_a_manual_change_works_with_deferred_constraints() {
+    let Some(server) = PrivatePostgres::start() else { return };
+    let (_, client) = &mut shop(&server);
+    // Django declares all of its foreign keys like this.
+    let deferred = "ALTER TABLE invoices ADD payer int REFERENCES customers DEFERRABLE INITIALLY DEFERRED";
+    expect(client, OK, deferred);
+    expect(client, OK, &example(GUIDE, "DISABLE TRIGGER").replace("paid = true", "payer = 1"));
+    assert_eq!(client.numbers("SELECT count(*) FROM invoices WHERE payer = 1"), [1]);
+    expect(client, UNGUARDED, "UPDATE invoices SET payer = 2");
+}
+
+#[test]
 fn a_frozen_fence_from_before_a_wraparound_is_not_mistaken_for_a_guard() {
     let Some(mut server) = PrivatePostgres::start() else { return };
     let (url, mut client) = shop(&server);
