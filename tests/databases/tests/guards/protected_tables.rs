@@ -223,6 +223,9 @@ fn partitions_and_inheritance_children_are_protected() {
     }
     expect_under(client, &[], OK, "ALTER TABLE parts DISABLE TRIGGER holdfast_delete; DELETE FROM parts");
     expect(client, "2BP01", "SELECT holdfast_unprotect('later')");
+    expect(client, OK, "ALTER TABLE parts DETACH PARTITION later; INSERT INTO later (id) VALUES (11)");
+    expect(client, UNGUARDED, "TRUNCATE later");
+    expect(client, OK, "SELECT holdfast_unprotect('later'); TRUNCATE later");
     expect(client, OK, "SELECT holdfast_unprotect('parts'); DELETE FROM lowest; TRUNCATE parts");
 }
 
