@@ -266,6 +266,16 @@ fn a_table_accepts_only_the_guard_of_the_schema_that_protected_it() {
 }
 
 #[test]
+fn a_cascade_needs_the_permissions_of_the_tables_owner() {
+    let Some(server) = PrivatePostgres::start() else { return };
+    let (_, client) = &mut shop(&server);
+    expect(client, OK, "CREATE ROLE migrator; ALTER TABLE invoices OWNER TO migrator");
+    expect_under(client, &["nightly-invoices"], "42501", "DELETE FROM customers");
+    expect(client, OK, "GRANT SELECT, INSERT, UPDATE ON holdfast_fences TO migrator");
+    assert_needs(client, &["nightly-invoices"], "DELETE FROM customers");
+}
+
+#[test]
 fn protection_survives_maintenance_and_a_restore() {
     let Some(server) = PrivatePostgres::start() else { return };
     let (url, client) = &mut shop(&server);
