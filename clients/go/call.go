@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 )
 
@@ -133,10 +134,16 @@ func try[T any](
 ) (*T, error) {
 	limited, cancel := c.now.limit(ctx, deadline, errNoAnswer)
 	defer cancel()
-	answer := new(T)
+	answer, wasGuess := new(T), func() bool { return false }
+	if req.purpose != forOther {
+		limited, wasGuess = c.connections.resolver.watchGuesses(limited, c.nodes[index].host)
+	}
 	response, err := c.send(limited, index, req)
 	if err == nil {
 		err = decode(response, answer)
+	}
+	if wasGuess() {
+		err = doubt(err)
 	}
 	switch {
 	case err == nil && usable(answer):
@@ -149,6 +156,19 @@ func try[T any](
 		return nil, &failure{error: errNoAnswer}
 	}
 	return nil, err
+}
+
+// Only a cluster that knows the hold or session responds with these codes.
+var proofOfCluster = []string{"lease_expired", "lease_released", "lease_forced", "session_expired"}
+
+// doubt turns a rejection into a failed try if it could come from another cluster.
+func doubt(err error) error {
+	isRejection := refusalCode(err) != "" && asFailure(err) == nil
+	if !isRejection || slices.Contains(proofOfCluster, refusalCode(err)) {
+		return err
+	}
+	// The rejection is not wrapped, because callers would act on its code.
+	return &failure{error: errors.New("the last known address may now belong to another cluster: " + err.Error()), noEffect: true}
 }
 
 func (c *Client) send(ctx context.Context, index int64, req request) (*http.Response, error) {

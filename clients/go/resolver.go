@@ -3,9 +3,11 @@ package holdfast
 import (
 	"context"
 	"net"
+	"net/http/httptrace"
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -33,11 +35,13 @@ type resolver struct {
 }
 
 type host struct {
-	known   []string // From the last successful lookup.
-	isGuess bool     // Whether a connection has used them since, without the confirmation of a lookup.
+	known   []string        // From the last successful lookup.
+	guessed map[string]bool // The addresses that connections have used without a lookup, and that none has returned since.
 	pending *lookup
 	last    *lookup
 }
+
+func newHost() *host { return &host{guessed: map[string]bool{}} }
 
 type lookup struct {
 	began     time.Time
@@ -59,7 +63,7 @@ func newResolver(nodes []*node, onMoved func()) *resolver {
 	r.life, r.stop = context.WithCancel(context.Background())
 	for _, n := range nodes {
 		if !isLiteral(n.host) {
-			r.hosts[n.host] = &host{}
+			r.hosts[n.host] = newHost()
 		}
 	}
 	return r
@@ -100,11 +104,32 @@ func (r *resolver) freshOrKnown(ctx context.Context, name string) ([]string, err
 	if !isKnown {
 		return r.fresh(ctx, name)
 	}
-	r.isQuick(r.begin(ctx, name))
+	l, since := r.begin(ctx, name)
+	if r.isQuick(l, since) && l.err == nil {
+		return l.addresses, nil
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h.isGuess = h.isGuess || h.pending != nil || h.last.err != nil
+	if h.last != l || l.err != nil { // Otherwise, the lookup has succeeded just now.
+		for _, address := range h.known {
+			h.guessed[address] = true
+		}
+	}
 	return h.known, nil
+}
+
+// watchGuesses returns a context for one request to the name. Afterwards, the function reports whether the request went
+// to a remembered address that DNS has not confirmed.
+func (r *resolver) watchGuesses(ctx context.Context, name string) (_ context.Context, wasGuess func() bool) {
+	var isGuess atomic.Bool
+	gotConn := func(info httptrace.GotConnInfo) {
+		address, isTCP := info.Conn.RemoteAddr().(*net.TCPAddr)
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		h := r.hosts[name]
+		isGuess.Store(isTCP && h != nil && h.guessed[address.AddrPort().Addr().Unmap().String()])
+	}
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: gotConn}), isGuess.Load
 }
 
 // begin returns the lookup for a try, and the time from which results count as fresh. A slow result also serves the
@@ -120,7 +145,7 @@ func (r *resolver) begin(ctx context.Context, name string) (_ *lookup, since tim
 	defer r.mu.Unlock()
 	h := r.hosts[name]
 	if h == nil { // A transport wrapper has changed the URL.
-		h = &host{}
+		h = newHost()
 		r.hosts[name] = h
 	}
 	if l := h.last; l != nil && l.err == nil && l.ended.After(since) && l.ended.Sub(l.began) >= slowLookup {
@@ -162,11 +187,14 @@ func (r *resolver) run(name string, h *host, l *lookup) {
 	defer close(l.done)
 	l.addresses, l.err = net.DefaultResolver.LookupHost(r.life, name)
 	l.ended = time.Now()
-	isGone := func(address string) bool { return !slices.Contains(l.addresses, address) }
 	r.mu.Lock()
-	hasMoved := l.err == nil && h.isGuess && slices.ContainsFunc(h.known, isGone)
+	hasMoved := false
 	if l.err == nil {
-		h.known, h.isGuess = l.addresses, false
+		for _, address := range l.addresses {
+			delete(h.guessed, address)
+		}
+		hasMoved = slices.ContainsFunc(h.known, func(address string) bool { return h.guessed[address] })
+		h.known = l.addresses
 	}
 	h.pending, h.last = nil, l
 	r.mu.Unlock()

@@ -91,13 +91,45 @@ def an_acquire_does_not_use_the_address_of_a_deleted_name(network: Network) -> N
     assert network.cluster.is_locked() and not other.is_locked()
 
 
+def a_holder_keeps_its_lock_when_another_cluster_has_the_old_addresses_and_dns_is_slow(network: Network) -> None:
+    client = start_holder(network)
+    other = network.start_cluster("127.0.9.2")
+    network.dns.delay_s = SLOW_S
+    for address in move_all_names(network):
+        Relay(address, other)
+    renew_and_release(client)
+    assert not network.cluster.is_locked()
+
+
+def a_release_skips_another_cluster_while_dns_is_silent(network: Network) -> None:
+    client = start_holder(network)
+    other = network.start_cluster("127.0.9.2")
+    network.dns.state = "silent"
+    for relay in network.relays[:2]:
+        relay.close()
+        Relay(relay.address, other)
+    release(client)
+    assert not network.cluster.is_locked()
+
+
+def a_holder_believes_a_forced_release_while_dns_is_silent(network: Network) -> None:
+    client = start_holder(network)
+    network.dns.state = "silent"
+    network.relays[0].close()
+    fence = network.cluster.request("/v1/locks/db")["holders"][0]["fence"]
+    network.cluster.request("/v1/locks/db/force-release", fence=fence, reason="test")
+    client.advance(HOUR_MS // 2)
+    client.expect("lost")
+
+
 def a_connection_that_a_renewal_opened_to_another_cluster_is_not_reused(network: Network) -> None:
     client = start_holder(network)
     other = network.start_cluster("127.0.9.2")
     network.dns.state = "failing"
-    for address in move_all_names(network):
-        Relay(address, other)
+    relays = [Relay(address, other) for address in move_all_names(network)]
     client.advance(HOUR_MS // 2)
+    eventually(lambda: any(b"not_holder" in it.traffic for it in relays), "a renewal at the other cluster")
+    client.advance(HOUR_MS)
     client.expect("lost")
     network.dns.state = "up"
     acquire(client, "next")
@@ -194,6 +226,9 @@ COMMON: list[Case] = [
     a_holder_exits_while_dns_is_silent,
     an_acquire_waits_for_a_slow_lookup_instead_of_using_a_remembered_address,
     an_acquire_does_not_use_the_address_of_a_deleted_name,
+    a_holder_keeps_its_lock_when_another_cluster_has_the_old_addresses_and_dns_is_slow,
+    a_release_skips_another_cluster_while_dns_is_silent,
+    a_holder_believes_a_forced_release_while_dns_is_silent,
     a_connection_that_a_renewal_opened_to_another_cluster_is_not_reused,
 ]
 WITH_FALLBACK: list[Case] = [an_acquire_falls_back_while_dns_is_down, *COMMON]

@@ -65,11 +65,18 @@ export class Resolver {
   async freshOrKnown(name: string, callBegan: number): Promise<LookupAddress[]> {
     const host = this.#host(name);
     if (host.known.length === 0) return this.fresh(name, callBegan);
+    const late = host.lateResult(callBegan);
+    if (late) return late;
     const lookup = host.mayHaveMoved ? host.lookUp() : host.refresh();
     const began = now();
     await wait(now, { until: Math.min(host.pendingSince, began) + SLOW_MS, or: lookup });
-    host.isGuess ||= host.resolvedAt < began;
+    if (host.resolvedAt < began) for (const { address } of host.known) host.guessed.add(address);
     return host.known;
+  }
+
+  /** Whether this is a remembered address of the name, which DNS has not confirmed. */
+  isGuess(name: string, address = ""): boolean {
+    return this.#hosts.get(name)?.guessed.has(address) ?? false;
   }
 
   /** Makes the next connection of a holder look the name up, even if DNS is slow. */
@@ -89,8 +96,8 @@ class Host {
   /** From the last successful lookup. */
   known: LookupAddress[] = [];
   resolvedAt = -Infinity;
-  /** Whether a connection has used the known addresses since then, without the confirmation of a lookup. */
-  isGuess = false;
+  /** The addresses that connections have used without a lookup, and that none has returned since. */
+  readonly guessed = new Set<string>();
   mayHaveMoved = false;
   pendingSince = Infinity;
   refreshAt = -Infinity;
@@ -149,10 +156,10 @@ class Host {
   }
 
   #update(addresses: LookupAddress[]): void {
-    const hasMoved = this.isGuess && this.known.some((old) => !addresses.some((it) => it.address === old.address));
+    for (const { address } of addresses) this.guessed.delete(address);
+    const hasMoved = this.known.some((it) => this.guessed.has(it.address));
     this.known = addresses;
     this.resolvedAt = now();
-    this.isGuess = false;
     this.mayHaveMoved = false;
     if (hasMoved) this.#onMoved();
   }

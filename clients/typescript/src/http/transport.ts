@@ -85,7 +85,10 @@ export class HttpTransport implements Transport {
       // Node runs few lookups at a time, so this request's own must start first.
       if (!this.#agent) this.#resolver.refresh();
     });
-    return { status: response.statusCode ?? 0, headers: response.headers, text: chunks(response) };
+    const status = response.statusCode ?? 0;
+    const mayBeOtherCluster =
+      purpose !== "other" && status >= 400 && this.#resolver.isGuess(hostOf(url), response.socket?.remoteAddress);
+    return { status, headers: response.headers, text: chunks(response), mayBeOtherCluster };
   }
 
   reset(node: number, purpose: Purpose, tryBegan: number, now: number): void {

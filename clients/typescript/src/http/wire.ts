@@ -38,6 +38,8 @@ export interface Reply {
   readonly status: number;
   readonly headers: Readonly<Record<string, unknown>>;
   readonly text: AsyncIterable<string> | Iterable<string>;
+  /** Whether it is an error for a holder, from a remembered address that DNS has not confirmed. */
+  readonly mayBeOtherCluster?: boolean;
 }
 
 /** Sends requests over HTTP or to the in-memory fake. It throws `Failure`, and disconnects when the signal aborts. */
@@ -94,6 +96,9 @@ const LOSSES = new Map<string, LossReason>([
   ["session_not_yours", "session"],
 ]);
 
+/** Only a cluster that knows the hold or session responds with these codes. */
+const PROOF_OF_CLUSTER = ["lease_expired", "lease_released", "lease_forced", "session_expired"];
+
 /** The loss that an error proves, if any. */
 export function lossOf(error: unknown): LossReason | undefined {
   return error instanceof RefusedError ? LOSSES.get(error.code) : undefined;
@@ -104,7 +109,7 @@ export function refusal(message: string, problem: Problem): RefusedError {
 }
 
 /** Returns the success, or throws `RefusedError` or `Failure`. */
-export async function readReply<T>({ status, text }: Reply, read: Call<T>["read"]): Promise<T> {
+export async function readReply<T>({ status, text, mayBeOtherCluster }: Reply, read: Call<T>["read"]): Promise<T> {
   let body = "";
   for await (const chunk of text) {
     body += chunk;
@@ -119,6 +124,9 @@ export async function readReply<T>({ status, text }: Reply, read: Call<T>["read"
   }
   const message = `${answer.detail ?? "Refused."} (${answer.code})`;
   if (isTemporary) throw new Failure(message, "temporary", Number(answer.retryAfterMs) || 0);
+  if (mayBeOtherCluster && !PROOF_OF_CLUSTER.includes(answer.code)) {
+    throw new Failure(`the last known address may now belong to another cluster: ${message}`);
+  }
   throw refusal(message, answer as Problem);
 }
 

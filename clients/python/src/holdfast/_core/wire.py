@@ -16,6 +16,8 @@ from .values import checked_name
 Json = dict[str, Any]
 Pool = Literal["calls", "renewals", "releases", "waits", "streams", "probes"]
 
+# Only a cluster that knows the hold or session responds with these codes.
+_PROOF_OF_CLUSTER = ("lease_expired", "lease_released", "lease_forced", "session_expired")
 _BODY_BYTES_MAX = 64 << 20
 _STREAM_BUFFER_BYTES_MAX = 1 << 20
 _RETRY_WITHOUT_EFFECT = {"no_leader", "no_space", "request_timeout", "rate_limited"}
@@ -86,6 +88,8 @@ class Exchange(Signal):
         self.request = request
         self.call_age = call_age
         """For how long the call has been trying to reach a node."""
+        self.may_reach_other_cluster = False
+        """Whether a holder sends it to a remembered address that DNS has not confirmed."""
         self.status = 0
         self.headers: dict[str, str] = {}
         self.body = bytearray()
@@ -121,6 +125,9 @@ class Exchange(Signal):
                 return read(document)
             code = parse(str, document.get("code"))
             message = f"{document.get('detail', 'Refused.')} ({code})"
+            if not is_temporary and self.may_reach_other_cluster and code not in _PROOF_OF_CLUSTER:
+                why = f"the last known address may now belong to another cluster: {message}"
+                raise Failure(why, may_have_happened=False)
             if not is_temporary:
                 raise _REFUSALS.get(code, Refused)(message, document)
             retry_after = parse(int, document.get("retry_after_ms", 0)) / 1000

@@ -158,6 +158,7 @@ class Transport:
     def _begin(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
         del pool.queue[exchange]
         pool.busy += 1
+        exchange.may_reach_other_cluster = exchange.request.pool in _URGENT and not connection.is_address_confirmed
         exchange.listeners[self] = partial(self._end, connection, exchange, pool)
         exchange.overdue.listeners[self] = partial(self._note_overdue, connection, exchange, pool)
         connection.begin(exchange, self._settings.api_key())
@@ -179,7 +180,7 @@ class Transport:
         connection.exchange = None
         if (failure := exchange.failure) and failure.permanent and self._tls and self._tls.problem:
             failure.args = (f"{failure} (the earlier files are still in use: {self._tls.problem})",)
-        has_failed = exchange.failure or exchange.status >= 500
+        has_failed = exchange.failure or exchange.status >= (400 if exchange.may_reach_other_cluster else 500)
         if has_failed:
             self._note_failure(connection, exchange, pool)
         if connection.is_reusable() and not has_failed and len(pool.idle_since) < self._pool_size:

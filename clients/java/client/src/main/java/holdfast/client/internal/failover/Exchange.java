@@ -10,6 +10,7 @@ import java.net.http.HttpConnectTimeoutException;
 import java.nio.channels.UnresolvedAddressException;
 import java.security.cert.CertificateException;
 import java.util.Objects;
+import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.FutureTask;
@@ -21,6 +22,10 @@ import java.util.regex.Pattern;
 public final class Exchange implements Runnable {
     private static final Pattern CERTIFICATE_ALERT =
             Pattern.compile("Received fatal alert: (\\w*certificate\\w*|unknown_ca|decrypt_error|access_denied)");
+
+    /** Only a cluster that knows the hold or session responds with these codes. */
+    private static final Set<String> PROOF_OF_CLUSTER =
+            Set.of("lease_expired", "lease_released", "lease_forced", "session_expired");
 
     private final CompletableFuture<Outcome> outcome = new CompletableFuture<>();
     private final FutureTask<Transport.Response> task;
@@ -87,6 +92,9 @@ public final class Exchange implements Runnable {
         String detail = body.text("detail") + " (" + body.text("code") + ")";
         if (status == 408 || status == 429 || status == 503) {
             return new Failure(Cause.NO_EFFECT, detail, body.number("retry_after_ms"));
+        }
+        if (status < 500 && response.mayBeOtherCluster() && !PROOF_OF_CLUSTER.contains(body.text("code"))) {
+            return new Failure(Cause.NO_EFFECT, "the last known address may now belong to another cluster: " + detail);
         }
         return status >= 500 ? new Failure(Cause.UNKNOWN, detail) : new Outcome.Refusal(body);
     }

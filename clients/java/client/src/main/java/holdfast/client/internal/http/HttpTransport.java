@@ -81,13 +81,14 @@ public final class HttpTransport implements Transport {
             throws IOException, InterruptedException {
         HttpRequest message = message(endpoint, request);
         // A proxy resolves the name itself.
-        var untried = new ArrayDeque<>(pools.hasProxy() ? List.of(Route.BY_NAME) : resolver.resolve(endpoint, request));
+        Resolver.Choice choice = pools.hasProxy() ? Resolver.Choice.BY_NAME : resolver.resolve(endpoint, request);
+        var untried = new ArrayDeque<>(choice.routes());
         while (true) {
             Route route = untried.remove();
             Pool pool = pools.retain(request.lane(), route, tls == null ? null : tls.get());
             try {
                 HttpResponse<String> response = pool.send(route.direct(message), handler);
-                return new Response(response.statusCode(), Json.parse(response.body()));
+                return new Response(response.statusCode(), Json.parse(response.body()), choice.isGuess());
             } catch (ConnectException e) {
                 if (untried.isEmpty()) {
                     throw e;

@@ -29,6 +29,15 @@ final class Resolver {
 
     private record Host(Lookups lookups, Routes routes) {}
 
+    /**
+     * A route for each address of an endpoint, the preferred one first.
+     *
+     * @param isGuess whether these are remembered addresses, which DNS has not confirmed
+     */
+    record Choice(List<Route> routes, boolean isGuess) {
+        static final Choice BY_NAME = new Choice(List.of(Route.BY_NAME), false);
+    }
+
     /** {@code onGone} gets the route to each address that a name no longer resolves to. */
     Resolver(List<Endpoint> endpoints, Consumer<Route> onGone) {
         hosts = endpoints.stream().collect(Collectors.toUnmodifiableMap(it -> it, it -> {
@@ -41,8 +50,7 @@ final class Resolver {
         return host(endpoint).routes();
     }
 
-    /** Returns a route for each address of the endpoint, the preferred one first. */
-    List<Route> resolve(Endpoint endpoint, Request request) throws ConnectException, InterruptedException {
+    Choice resolve(Endpoint endpoint, Request request) throws ConnectException, InterruptedException {
         Host host = host(endpoint);
         long began = System.nanoTime();
         // All endpoints must be known before a holder has to fail over without DNS.
@@ -50,7 +58,7 @@ final class Resolver {
                 .filter(it -> !it.routes().isLiteral())
                 .forEach(it -> it.lookups().refresh());
         if (host.routes().isLiteral()) {
-            return List.of(Route.BY_NAME);
+            return Choice.BY_NAME;
         }
         Lookups.Lookup lookup = host.lookups().forCall(request.callBeganNanos());
         boolean isQuick = lookup.awaitQuickResult();
@@ -61,7 +69,8 @@ final class Resolver {
                     .forEach(it -> it.lookups().startUnlessEndedSince(request.callBeganNanos()));
         }
         if (request.lane() != Lane.GENERAL && host.routes().hasAddresses() && !(isQuick && lookup.hasSucceeded())) {
-            return host.routes().byAddress();
+            boolean isGuess = !lookup.hasSucceeded(); // Read this first, because the lookup may end at any moment.
+            return new Choice(host.routes().byAddress(), isGuess);
         }
         if (!lookup.await(TRY_WAIT.minusNanos(System.nanoTime() - began))) {
             throw new ConnectException("cannot resolve the host name: the DNS lookup has not finished");
@@ -70,9 +79,8 @@ final class Resolver {
             throw new ConnectException("cannot resolve the host name");
         }
         // The JDK resolves the name once more, which without its cache would take as long again.
-        return isQuick || Lookups.areCached()
-                ? host.routes().byName()
-                : host.routes().byAddress();
+        Routes routes = host.routes();
+        return new Choice(isQuick || Lookups.areCached() ? routes.byName() : routes.byAddress(), false);
     }
 
     void close() {

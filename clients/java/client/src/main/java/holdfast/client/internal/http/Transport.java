@@ -18,8 +18,16 @@ public interface Transport {
 
     default void close() {}
 
-    /** A status with its body. */
-    record Response(int status, Json body) {}
+    /**
+     * A status with its body.
+     *
+     * @param mayBeOtherCluster whether it came from a remembered address that DNS has not confirmed
+     */
+    record Response(int status, Json body, boolean mayBeOtherCluster) {
+        public Response(int status, Json body) {
+            this(status, body, false);
+        }
+    }
 
     /** Receives a stream. Its methods must not block. */
     interface EventSink {
