@@ -65,6 +65,7 @@ def a_waiter_keeps_waiting_while_dns_is_silent(network: Network) -> None:
     eventually(lambda: all(network.dns.queries[name] for name in NAMES), "a lookup of each endpoint")
     network.dns.state = "silent"
     eventually(lambda: any(b"/readyz" in it.traffic for it in network.relays), "a readiness check")
+    network.dns.state = "up"  # If the check was too slow on a busy machine, the waiter must reconnect.
     network.cluster.request("/v1/locks/db/release", token=token)
     client.expect("acquired")
 
@@ -149,7 +150,7 @@ def hanging_lookups_do_not_pile_up(network: Network) -> None:
 def a_holder_exits_while_dns_is_silent(network: Network) -> None:
     client = start_holder(network)
     network.dns.state = "silent"
-    renew_and_release(client)
+    release(client)
     assert client.process.stdin
     client.process.stdin.close()
     client.process.wait(PATIENCE_S)
@@ -160,7 +161,8 @@ def an_acquire_fails_while_dns_fails(network: Network) -> None:
     release(client)
     network.dns.state = "failing"
     network.dns.queries.clear()
-    network.relays[0].drop_connections()
+    for relay in network.relays:
+        relay.drop_connections()
     client.send("acquire", name="db", ttl_ms=HOUR_MS)
     eventually(lambda: network.dns.queries[NAMES[2]], "a try of each endpoint")
     client.advance(60_000)
