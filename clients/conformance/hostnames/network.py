@@ -48,6 +48,7 @@ class Network:
         (directory / "resolv.conf").write_text(f"nameserver 127.0.0.53\noptions {_RESOLVER_OPTIONS}\n")
         self.dns = NameServer("127.0.0.53")
         self._driver = driver
+        self._client_variables = {"HOLDFAST_ENDPOINTS": ",".join(f"{name}:{PORT}" for name in NAMES)}
         self.cluster = self.start_cluster("127.0.9.1")
         self.relays = [Relay(f"127.0.1.{number}", self.cluster) for number in (1, 2, 3)]
         self.dns.records = {name: [relay.address] for name, relay in zip(NAMES, self.relays, strict=True)}
@@ -62,17 +63,27 @@ class Network:
         self._cleanup.enter_context(socket.create_server((address, PORT), backlog=0))
         self._cleanup.enter_context(socket.create_connection((address, PORT)))
 
-    def start_cluster(self, address: str) -> Cluster:
+    def enable_tls(self, valid_for: Sequence[str]) -> None:
+        """Makes the names lead to a cluster with a certificate for some of them. Call this before `start_client`."""
+        for arguments in (["ca"], ["node", "node", "--host", ",".join(valid_for)], ["client", "client"]):
+            command = [str(Path(self._binary).resolve()), "certs", *arguments]
+            subprocess.run(command, cwd=self._directory, check=True, stdout=subprocess.DEVNULL)
+        self._client_variables["HOLDFAST_CERTS"] = str(self._directory / "client")
+        self.cluster = self.start_cluster("127.0.9.3", "--certs", str(self._directory / "node"), "--tls=both")
+        for relay in self.relays:
+            relay.cluster = self.cluster
+
+    def start_cluster(self, address: str, *more_options: str) -> Cluster:
         options = ["--listen", f"{address}:{PORT}", "--data-dir", str(self._directory / address), "--log-level=error"]
         peer = f"{address}:7201"
         options += ["--node-id=1", "--peer-listen", peer, "--initial-cluster", f"1={peer}"]
-        self._start([self._binary, "serve", *options])
+        self._start([self._binary, "serve", *options, *more_options])
         cluster = Cluster(address)
         eventually(cluster.is_ready, "the node to become ready")
         return cluster
 
     def start_client(self) -> Client:
-        client = Client(self._start(self._driver, HOLDFAST_ENDPOINTS=",".join(f"{name}:{PORT}" for name in NAMES)))
+        client = Client(self._start(self._driver, **self._client_variables))
         client.advance(0)
         return client
 
@@ -115,7 +126,7 @@ class Relay:
     def __init__(self, address: str, cluster: Cluster) -> None:
         self.address = address
         self.traffic = bytearray()
-        self._cluster = cluster
+        self.cluster = cluster
         self._listener = socket.create_server((address, PORT))
         self._connections: list[socket.socket] = []
         self._acceptor = threading.Thread(target=self._accept, daemon=True)
@@ -136,7 +147,7 @@ class Relay:
             while True:
                 client = self._listener.accept()[0]
                 self._connections.append(client)
-                node = socket.create_connection((self._cluster.address, PORT))
+                node = socket.create_connection((self.cluster.address, PORT))
                 for ends in ((client, node), (node, client)):
                     threading.Thread(target=self._copy, args=ends, daemon=True).start()
 

@@ -50,6 +50,15 @@ def a_holder_without_dns_skips_silent_first_addresses(network: Network) -> None:
     renew_and_release(client)
 
 
+def a_holder_checks_certificates_against_the_name_at_a_remembered_address(network: Network) -> None:
+    network.enable_tls(valid_for=[NAMES[0], NAMES[2]])
+    client = start_holder(network)
+    network.dns.state = "silent"
+    network.relays[0].close()
+    renew_and_release(client)
+    assert NAMES[2].encode() in network.relays[2].traffic, "no TLS handshake with the third name"
+
+
 def a_holder_follows_names_that_move_while_dns_is_slow(network: Network) -> None:
     client = start_holder(network)
     network.dns.delay_s = 2 * SLOW_S
@@ -225,6 +234,7 @@ COMMON: list[Case] = [
     a_holder_follows_names_that_move_while_dns_is_slow,
     a_holder_fails_over_while_dns_is_silent,
     a_holder_fails_over_while_dns_fails,
+    a_holder_checks_certificates_against_the_name_at_a_remembered_address,
     a_holder_exits_while_dns_is_silent,
     an_acquire_waits_for_a_slow_lookup_instead_of_using_a_remembered_address,
     an_acquire_does_not_use_the_address_of_a_deleted_name,
