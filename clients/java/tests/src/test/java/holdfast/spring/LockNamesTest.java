@@ -9,11 +9,13 @@ import holdfast.testbed.ThreadLog;
 import java.net.URI;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
+import java.nio.file.attribute.FileTime;
 import java.time.DayOfWeek;
 import java.time.Duration;
 import java.time.LocalDate;
 import java.time.YearMonth;
 import java.time.ZonedDateTime;
+import java.util.BitSet;
 import java.util.Collections;
 import java.util.Currency;
 import java.util.HashMap;
@@ -23,6 +25,7 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeSet;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.Test;
@@ -152,6 +155,11 @@ class LockNamesTest {
                     StandardCharsets.UTF_8,
                     Optional.of(7),
                     List.of(time, 7),
+                    new HashSet<>(List.of(time, 7)),
+                    new TreeSet<>(List.of(3, 7)),
+                    Map.of("row", 7),
+                    FileTime.from(time.toInstant()),
+                    BitSet.valueOf(new long[] {6}),
                     Map.entry("row", 7))) {
                 var items = new HashSet<>(List.of(item, LocalDate.of(2026, 1, 2)));
                 assertThat(context.getBean(Seats.class).book(0, null, items)).isEqualTo("seats/" + items);
@@ -169,6 +177,8 @@ class LockNamesTest {
                     new HashSet<>(List.of(Currency.getInstance("EUR"), Currency.getInstance("USD"))),
                     new HashSet<>(List.of(Locale.GERMANY, Locale.FRANCE)),
                     new HashSet<>(List.of(List.of(TimeUnit.DAYS), Optional.of(7))),
+                    new HashSet<>(List.of(Set.of(1, 2), Set.of(3))),
+                    new HashSet<>(List.of(Map.of("unit", TimeUnit.DAYS), 7)),
                     new HashMap<>(Map.of("a", Set.of(1, 2), "b", Set.of(3))),
                     Collections.unmodifiableSet(Set.of(1, 2)))) {
                 assertThatThrownBy(() -> context.getBean(Seats.class).book(0, null, items))

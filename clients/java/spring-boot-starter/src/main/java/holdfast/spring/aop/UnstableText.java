@@ -9,6 +9,7 @@ import java.net.URI;
 import java.nio.charset.Charset;
 import java.nio.file.FileSystems;
 import java.nio.file.Path;
+import java.nio.file.attribute.FileTime;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDateTime;
@@ -25,6 +26,7 @@ import java.time.chrono.ChronoLocalDate;
 import java.util.ArrayDeque;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.BitSet;
 import java.util.Collection;
 import java.util.Collections;
 import java.util.EnumMap;
@@ -76,6 +78,8 @@ final class UnstableText {
             UUID.class,
             URI.class,
             File.class,
+            FileTime.class,
+            BitSet.class,
             OptionalInt.class,
             OptionalLong.class,
             OptionalDouble.class,
@@ -169,8 +173,9 @@ final class UnstableText {
         if (value instanceof Map.Entry<?, ?> entry) {
             return isHashedByValue(entry.getKey()) && isHashedByValue(entry.getValue());
         }
-        if (value instanceof List || value instanceof Optional) {
-            return itemsOf(value).allMatch(UnstableText::isHashedByValue);
+        // The order within a nested set or map is checked separately.
+        if (value instanceof List || value instanceof Set || value instanceof Map || value instanceof Optional) {
+            return !(value instanceof IdentityHashMap) && itemsOf(value).allMatch(UnstableText::isHashedByValue);
         }
         return value instanceof ChronoLocalDate || value instanceof ZoneId;
     }
