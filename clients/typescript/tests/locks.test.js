@@ -143,6 +143,16 @@ describe("the stand-in", () => {
     assert.match(locks.warnings[0], /"a" was not released/);
   });
 
+  test("work that outlives withLock learns of the end without a response to the release", async (t) => {
+    const locks = open(t);
+    let seen;
+    await locks.withLock("a", (held) => {
+      locks.reachable = false;
+      seen = held.lost().then((loss) => ({ loss, isHeld: held.isHeld, hasGivenUp: locks.warnings.length > 0 }));
+    });
+    assert.deepEqual(await seen, { loss: undefined, isHeld: false, hasGivenUp: false });
+  });
+
   test("grants of permits get the lowest free slots", async (t) => {
     const locks = open(t);
     const [first] = [await locks.lock("gpus", { limit: 4 }), await locks.lock("gpus", { limit: 4 })];
