@@ -76,7 +76,7 @@ fn series_of(check: CheckKind) -> String {
 }
 
 #[test]
-fn every_check_above_a_hint_has_an_alert_that_reads_it() {
+fn every_check_more_severe_than_a_hint_has_an_alert_on_its_metric() {
     let text = files::text(Path::new(ALERTS));
     let alerts = alerts(&text);
     for check in CheckKind::ALL {

@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::files;
 
 #[test]
-fn a_new_answer_can_grow_without_a_copy() {
+fn new_api_types_are_non_exhaustive_or_have_a_private_field() {
     let released = files::text(Path::new("crates/holdfast-client/tests/client/released/shapes.rs"));
     let mut findings = Vec::new();
     for path in files::with_ending(".rs").iter().filter(|path| path.starts_with("crates/holdfast-api/src")) {

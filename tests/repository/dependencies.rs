@@ -112,7 +112,7 @@ fn only_the_replica_names_openraft_and_the_storage() {
 }
 
 #[test]
-fn only_the_os_crate_uses_what_linux_alone_has() {
+fn only_the_os_crate_uses_linux_specific_apis() {
     let names = ["os::linux", "libc::CLOCK_BOOTTIME", "prctl(", "statx(", "SIGRTMIN", "set_tcp_user_timeout"];
     let mut findings = Vec::new();
     for path in files::with_ending(".rs") {
@@ -127,7 +127,7 @@ fn only_the_os_crate_uses_what_linux_alone_has() {
 }
 
 #[test]
-fn the_rules_depend_on_nothing_that_reads_a_clock_or_does_io() {
+fn the_state_machine_has_no_dependency_that_reads_a_clock_or_does_io() {
     let manifest = files::text(Path::new("crates/holdfast-core/Cargo.toml"));
     let allowed = ["arcstr", "imbl", "postcard", "serde", "thiserror", "triomphe"];
     let others: Vec<_> =
@@ -136,7 +136,7 @@ fn the_rules_depend_on_nothing_that_reads_a_clock_or_does_io() {
 }
 
 #[test]
-fn the_service_knows_no_http_and_keeps_the_replica_private() {
+fn the_service_has_no_http_dependency_and_keeps_the_replica_private() {
     let manifest = files::text(Path::new("crates/holdfast-service/Cargo.toml"));
     let is_protocol =
         |name: &String| ["axum", "hyper", "http", "tower", "utoipa"].iter().any(|it| name.starts_with(it));

@@ -79,7 +79,7 @@ fn the_layers_of_the_redis_port_import_downwards() {
 }
 
 #[test]
-fn no_folders_import_each_other() {
+fn no_directories_import_each_other() {
     let mut findings = Vec::new();
     for (name, imports) in crates() {
         let top = |file: &ModulePath| file.iter().take(1).cloned().collect();

@@ -43,7 +43,7 @@ fn code(path: &str) -> String {
 }
 
 #[test]
-fn messages_keep_the_phrases_that_released_programs_match() {
+fn messages_keep_the_phrases_that_released_versions_match() {
     let lost = MATCHED.iter().filter(|(_, path, phrase)| !code(path).contains(phrase));
     let findings: Vec<_> =
         lost.map(|(reader, path, phrase)| format!("{path}: `{phrase}`, matched by {reader}")).collect();
@@ -52,7 +52,7 @@ fn messages_keep_the_phrases_that_released_programs_match() {
 
 /// Released versions of `rolling-restart` ignore the health reasons with this opening, and wait for all others to clear.
 #[test]
-fn only_the_capacity_warnings_of_the_redis_port_begin_with_the_redis() {
+fn only_redis_capacity_warnings_start_with_the_words_the_redis() {
     let count = |path| code(path).matches("\"the Redis ").count();
     assert_eq!(count("crates/holdfast-service/src/metrics/redis.rs"), 3);
     assert_eq!(count("crates/holdfast-service/src/redis/upstream/node/health.rs"), 0);

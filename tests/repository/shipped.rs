@@ -35,7 +35,7 @@ fn names_of(options: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn the_program_has_no_test_features() {
+fn the_binary_has_no_test_features() {
     let crates = crates_of(&["--package=holdfast"]).into_iter();
     let findings: Vec<_> =
         crates.filter(|line| line.contains("test-util") || line.contains("planted-bugs")).collect();
@@ -55,7 +55,7 @@ fn a_plain_cargo_build_compiles_only_the_product() {
 }
 
 #[test]
-fn the_notices_name_every_crate_of_the_program() {
+fn the_notices_list_every_crate_in_the_binary() {
     let notices = files::text(Path::new("THIRD-PARTY-NOTICES"));
     let mut names = names_of(&["--package=holdfast"]);
     names.retain(|name| !name.starts_with("holdfast") && !notices.contains(&format!("\n{name} (")));

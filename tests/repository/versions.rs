@@ -7,7 +7,7 @@ use holdfast_core::VersionRange;
 use crate::files;
 
 #[test]
-fn everything_that_is_released_has_the_version_of_the_program() {
+fn every_released_artifact_has_the_version_of_the_binary() {
     let version = env!("CARGO_PKG_VERSION");
     let places = [
         ("clients/python/src/holdfast/__init__.py", format!("__version__ = \"{version}\"")),
@@ -26,7 +26,7 @@ fn everything_that_is_released_has_the_version_of_the_program() {
 }
 
 #[test]
-fn the_status_in_the_manual_shows_the_versions_of_the_program() {
+fn the_status_in_the_manual_shows_the_versions_of_the_binary() {
     let VersionRange { oldest, newest } = VersionRange::SUPPORTED;
     let page = files::text(Path::new("docs/operate/cluster.md"));
     let words = page.split_whitespace().collect::<Vec<_>>().join(" ");

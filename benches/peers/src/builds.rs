@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_interval_leaves_out_extremes_from_nine_ratios_on() {
+    fn the_confidence_interval_excludes_extremes_with_nine_or_more_ratios() {
         let up_to = |count: u8| summary((1..=count).rev().map(f64::from).collect());
         assert_eq!(up_to(1), "1.00 (1.00 to 1.00)");
         assert_eq!(up_to(8), "4.50 (1.00 to 8.00)");

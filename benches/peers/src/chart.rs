@@ -55,7 +55,7 @@ mod tests {
     use crate::variant::Variant;
 
     #[test]
-    fn spread_clients_are_drawn_where_a_system_has_a_choice_and_pipelines_are_not() {
+    fn the_chart_prefers_runs_across_all_nodes_and_omits_pipelined_runs() {
         let second = Duration::from_secs(1);
         let mut record = Record::default();
         for (variant, placement, operations) in [

@@ -67,7 +67,7 @@ fn the_redis_port_is_measured_through_all_nodes() {
 }
 
 #[test]
-fn two_builds_are_compared_at_both_ports() {
+fn two_builds_are_compared_over_http_and_the_redis_port() {
     let (folder, program) = (tempfile::tempdir().unwrap(), holdfast().replace("--holdfast=", ""));
     let options = ["--peers=holdfast,holdfast-redis", "--loads=renew:2", "--rounds=1", "--seconds=0.2"];
     let table =

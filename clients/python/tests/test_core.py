@@ -127,7 +127,7 @@ def test_a_failed_release_in_a_session_is_repeated_while_the_session_lives():
     assert client.hold.lease.ending(client.core.now) == "finished"
 
 
-def test_an_unanswered_hand_over_ends_the_lead():
+def test_a_hand_over_without_a_response_loses_the_leadership():
     client = begin("campaign")
     serve(client, 0.5, agree)
     client.send({"command": "hand_over", "to": "bob"})
@@ -155,7 +155,7 @@ def test_a_silent_stream_is_opened_again_elsewhere_and_pieces_make_one_event():
     assert (client.requests[1].node, client.requests[1].fields()["query"]) == (1, {"since": "5"})
 
 
-def test_mutated_answers_raise_only_the_errors_of_the_protocol():
+def test_mutated_responses_raise_only_the_errors_of_the_protocol():
     random, target = Random(1), Target.of("lock", ["db"], {})
     answers = [step["answer"] for case in load_cases() for step in case["steps"] if "json" in step.get("answer", {})]
     for answer in answers * 100:

@@ -45,7 +45,7 @@ def apply_access(node, tmp_path):
 
 
 @pytest.mark.parametrize("first", ["", "import gevent.monkey; gevent.monkey.patch_all()"], ids=["threads", "gevent"])
-def test_tls_carries_locks_events_and_large_answers_across_a_fork(node, python, first):
+def test_tls_carries_locks_events_and_large_responses_across_a_fork(node, python, first):
     code = """
         events = locks.watch()
         held = [locks.lock(str(number), metadata={"text": "x" * 1000}).acquire() for number in range(70)]
@@ -138,7 +138,7 @@ def test_a_refusal_says_that_the_changed_files_are_unusable(node):
 
 
 @pytest.mark.parametrize("variable", ["HOLDFAST_API_KEY", "HOLDFAST_API_KEY_FILE"])
-def test_a_key_has_the_rights_of_its_caller(node, apply_access, tmp_path, monkeypatch, variable):
+def test_a_key_has_the_permissions_of_its_caller(node, apply_access, tmp_path, monkeypatch, variable):
     printed = command("access key reports")
     key, digest = (re.search(rf"{prefix}\w+", printed)[0] for prefix in ("hfk_", "sha256:"))
     apply_access(f'[reports]\nkeys = ["{digest}"]\nhold = ["report"]')
@@ -180,7 +180,7 @@ def test_a_name_of_another_cluster_has_its_own_error(node):
         locks.try_lock("us/db")
 
 
-def test_a_holder_that_loses_its_right_is_told_why_at_its_deadline(node, apply_access, clock):
+def test_a_holder_that_loses_its_permission_is_told_why_at_its_deadline(node, apply_access, clock):
     with holdfast.Client(node, certs="billing", clock=clock) as locks:
         held = locks.lock("db", ttl=HOUR).acquire()
         apply_access('[billing]\ncertificates = ["billing"]\nread = ["*"]')

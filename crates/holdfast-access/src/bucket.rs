@@ -42,7 +42,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_caller_saves_the_calls_of_one_second_and_no_more() {
+    fn an_idle_caller_accumulates_at_most_one_second_of_burst() {
         let (mut bucket, now) = (ten_per_second(), Duration::from_secs(3_600));
         assert_eq!((0..100).filter(|_| bucket.take(now).is_ok()).count(), 10);
         assert_eq!(bucket.take(now), Err(Duration::from_millis(100)));

@@ -104,7 +104,7 @@ mod tests {
     use crate::parse::parse;
 
     #[test]
-    fn a_diff_has_changes_of_meaning_only() {
+    fn a_diff_reports_only_semantic_changes() {
         let old = parse("[a]\nhold = ['x', 'y']\nread = ['r']\nadmin = true").unwrap();
         let new = parse("# New\n[a]\nadmin = ['*']\nhold = ['y', 'x', 'z*']\nmost.waits = 2").unwrap();
         let lines: Vec<_> = diff(Some(&old), &new).iter().map(Change::to_string).collect();

@@ -59,7 +59,7 @@ fn mutations(valid: &str) -> impl Iterator<Item = Vec<u8>> {
 }
 
 #[test]
-fn a_damaged_text_is_refused_with_a_line_or_allows_only_what_it_says() {
+fn a_mutated_policy_is_rejected_with_a_line_number_or_allows_only_what_it_states() {
     let valid = format!(
         "enforce = true\n[billing] # Invoices\ncertificates = [\"b\"]\nkeys = [\"{}\"]\nhold = [\"invoices/*\", \"nightly\"]\n\
          admin = false\nmost = {{ holds = 10, calls_per_s = 5 }}\n{}\n[anybody]\nmetrics = true\n",
@@ -91,7 +91,7 @@ fn a_damaged_text_is_refused_with_a_line_or_allows_only_what_it_says() {
 }
 
 #[test]
-fn a_damaged_header_proves_a_key_only_if_it_still_has_all_of_it() {
+fn a_mutated_header_authenticates_only_if_it_still_contains_the_whole_key() {
     let key = ApiKey::from_random(std::array::from_fn(|index| index as u8));
     let basic = format!("Basic {}", STANDARD.encode(format!("user:{}", key.expose())));
     for valid in [format!("Bearer {}", key.expose()), basic] {

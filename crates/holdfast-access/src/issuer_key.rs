@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_keeps_its_public_keys_among_secrets_and_unknown_ones() {
+    fn a_key_set_skips_symmetric_and_unknown_keys_and_keeps_the_public_ones() {
         let keys = json!({"keys": [{"kty": "oct", "k": "c2VjcmV0"}, {"kty": "new"}, 7, SigningKey::new("1").public()]});
         assert_eq!(IssuerKey::parse_set(format!("\u{feff}{keys:#}\r\n").as_bytes()).unwrap().len(), 1);
         for document in ["", "{}", "<html>", "-----BEGIN PUBLIC KEY-----"] {

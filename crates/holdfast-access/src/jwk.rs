@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_coordinate_gets_the_length_of_its_curve() {
+    fn an_ec_coordinate_is_padded_or_trimmed_to_the_length_of_its_curve() {
         let key = |zeros: usize, len: usize| {
             let number = STANDARD.encode([vec![0; zeros], vec![255; len]].concat());
             PublicKey::parse(&json!({"kty": "EC", "crv": "P-256", "x": number, "y": number}))

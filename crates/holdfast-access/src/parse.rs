@@ -162,7 +162,7 @@ mod tests {
     use crate::key::ApiKey;
 
     #[test]
-    fn an_error_names_line_field_and_what_is_allowed() {
+    fn a_parse_error_reports_the_line_the_field_and_the_allowed_values() {
         let hash = ApiKey::from_random([1; 32]).hash();
         let cases = [
             ("[a]\nholds = []", 2, "a.holds", FIELDS),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_saved_on_windows_means_the_same() {
+    fn a_policy_with_a_bom_and_crlf_line_endings_parses_the_same() {
         let text = "enforce = false\n\n[a] # b\nhold = [\n  'x',\n]\nmost = { holds = 1_000 }\n";
         assert_eq!(parse(&format!("\u{feff}{}", text.replace('\n', "\r\n"))), parse(text));
         assert_eq!(parse(text).unwrap().sections[0].quotas.holds, Some(1_000));

@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decision_names_the_line_that_allows() {
+    fn an_allow_decision_reports_the_policy_line_that_matched() {
         let rules = rules(Baseline::Open, TEXT);
         let decide = |right, lock| rules.assume("billing").decide(Need::Lock(right, lock));
         for (lock, line) in [("invoices/7", 3), ("nightly", 4), ("jobs/1", 5), ("public/1", 7)] {
@@ -287,14 +287,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_key_does_not_get_the_rights_of_anybody() {
+    fn an_unknown_key_does_not_get_the_anonymous_permissions() {
         let (rules, need) = (rules(Baseline::Open, TEXT), Need::Lock(Right::Read, "public/1"));
         assert!(rules.identify(Credentials::None).may(need));
         assert!(!rules.identify(Credentials::Key(ApiKey::from_random([1; 32]).hash())).may(need));
     }
 
     #[test]
-    fn a_text_that_is_not_enforced_does_not_open_a_secured_cluster() {
+    fn an_unenforced_policy_does_not_open_up_a_secured_cluster() {
         let (text, hold) = (format!("enforce = false\n{TEXT}"), Need::Lock(Right::Hold, "other"));
         let secured = rules(Baseline::Proven, &text);
         assert_eq!(secured.assume("billing").decide(hold), Decision::WouldRefuse);

@@ -85,7 +85,7 @@ mod tests {
     "#;
 
     #[test]
-    fn a_token_proves_the_first_section_whose_issuer_audience_and_claims_all_match() {
+    fn a_token_authenticates_as_the_first_section_whose_issuer_audience_and_claims_match() {
         let rules = Rules { baseline: Baseline::Proven, policy: Some(parse(TEXT).unwrap()) };
         let ci = json!({"iss": "https://ci.example", "aud": "holdfast", "project_id": "7", "ref": "main", "protected": "true"});
         let pod = json!({"iss": "k8s", "aud": ["api", "holdfast"], "kubernetes.io": {"namespace": "billing"}, "groups": ["a", "jobs"]});

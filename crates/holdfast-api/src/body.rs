@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_is_no_span_is_refused_with_field_limits_and_unit() {
+    fn an_invalid_duration_is_rejected_with_its_field_limits_and_unit() {
         for value in ["-1", "-20", "0.0004", "1e30", "\"\"", "true", "[]", "99999999999999999999999"] {
             let error = acquire_error(&format!("{{\"ttl_ms\":{value}}}"));
             for part in ["`ttl_ms`", "100", "86400000", "milliseconds"] {
@@ -373,14 +373,14 @@ mod tests {
     }
 
     #[test]
-    fn a_field_of_the_wrong_kind_is_named() {
+    fn a_field_of_the_wrong_type_is_reported_by_name() {
         assert!(acquire_error("{\"owner\":5}").starts_with("`owner` must be a string of 1 to 256 bytes"));
         assert!(acquire_error("{\"metadata\":[]}").starts_with("`metadata` must be a JSON object"));
         assert!(acquire_error("{\"wait_ms\":\"5s\"}").starts_with("`wait_ms` must be a whole number"));
     }
 
     #[test]
-    fn null_stands_for_a_field_that_is_left_out() {
+    fn a_null_field_is_treated_as_omitted() {
         let nulls: Vec<_> =
             AcquireRequest::FIELDS.iter().map(|field| format!("\"{}\":null", field.name)).collect();
         let request: AcquireRequest = read_body(format!("{{{}}}", nulls.join(",")).as_bytes()).unwrap();
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_order_mark_in_front_is_no_part_of_the_body() {
+    fn a_leading_byte_order_mark_is_ignored() {
         let request: AcquireRequest = read_body("\u{feff}{\"owner\":\"a\"}".as_bytes()).unwrap();
         assert_eq!(request.owner.as_deref(), Some("a"));
         assert!(acquire_error("\u{feff}\u{feff}{}").starts_with("`body` "));
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[test]
-    fn no_error_repeats_a_text_that_was_sent() {
+    fn errors_never_echo_a_string_from_the_request() {
         let bodies = [
             format!("{{\"ttl_ms\":\"{TOKEN}\"}}"),
             format!("{{\"token\":[\"{TOKEN}\"]}}"),

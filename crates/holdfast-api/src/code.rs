@@ -325,7 +325,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_code_stands_in_json_as_its_text() {
+    fn an_error_code_serialises_as_its_string() {
         for code in ErrorCode::ALL {
             assert_eq!(serde_json::to_value(code).unwrap(), code.as_str());
         }

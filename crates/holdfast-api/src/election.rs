@@ -211,7 +211,7 @@ mod tests {
     const TOKEN: &str = "0123456789abcdef";
 
     #[test]
-    fn a_value_is_any_json_and_null_where_it_is_left_out() {
+    fn an_election_value_can_be_any_json_and_defaults_to_null() {
         for (field, text) in [
             ("", "null"),
             (r#""value":null"#, "null"),

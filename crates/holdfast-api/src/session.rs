@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_has_one_spelling() {
+    fn only_the_canonical_form_of_a_session_id_is_parsed() {
         assert_eq!(parse_session_id("17"), Some(SessionId(17)));
         for text in ["", "017", "+17", "-1", "17 ", "x", "18446744073709551616"] {
             assert_eq!(parse_session_id(text), None, "{text}");

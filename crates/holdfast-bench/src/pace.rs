@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn paced_clients_start_in_turn_and_end_with_the_plan() {
+    async fn paced_clients_are_staggered_and_together_reach_the_planned_rate() {
         let start = Instant::now();
         let mut moments = Vec::new();
         for number in 0..4 {

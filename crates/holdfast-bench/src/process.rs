@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_is_parsed_behind_any_process_name() {
+    fn cpu_time_is_parsed_whatever_the_process_name_contains() {
         assert_eq!(ticks("7 (a) b) c) S 1 7 7 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 1 0 5 0 0"), Some(300));
         assert_eq!(ticks("7 (x) S 1"), None);
         cpu_us(std::process::id()).unwrap();

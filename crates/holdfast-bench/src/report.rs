@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_repetitions_the_worse_rate_counts() {
+    fn the_median_of_two_repetitions_is_the_lower_rate() {
         assert_eq!(report(vec![run(400, 1), run(200, 1)]).per_second(), 100.0);
     }
 

@@ -51,7 +51,7 @@ async fn every_workload_runs_without_a_failure() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_fixed_rate_is_kept_by_all_clients_together() {
+async fn a_fixed_rate_limits_all_clients_together() {
     let cluster = cluster().await;
     let target = target(&cluster, Placement::Leader).await;
     let (warm_up, measured) = (Duration::ZERO, Duration::from_secs(2));

@@ -196,7 +196,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 5_000, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_bytes_are_a_batch_or_none(mut bytes in prop::collection::vec(any::<u8>(), 0..400)) {
+    fn decoding_arbitrary_bytes_as_a_batch_never_panics_and_uses_bounded_memory(mut bytes in prop::collection::vec(any::<u8>(), 0..400)) {
         drop(with_bounded_memory(bytes.len(), || Batch::decode(&bytes)));
         if let Some(format) = bytes.first_mut() {
             *format = Batch::FORMAT;
@@ -205,7 +205,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_batch_is_refused_or_means_something_that_can_be_written_again(bytes in damaged(batch_bytes())) {
+    fn a_corrupted_batch_is_rejected_or_round_trips(bytes in damaged(batch_bytes())) {
         if let Ok(batch) = with_bounded_memory(bytes.len(), || Batch::decode(&bytes)) {
             let mut encoder = BatchEncoder::new(batch.now);
             batch.ops.iter().for_each(|op| encoder.push(&EncodedOp::new(op)));
@@ -214,13 +214,13 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_an_operation_or_none(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_as_an_operation_never_panics_and_uses_bounded_memory(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         drop(with_bounded_memory(bytes.len(), || encoded(&bytes).decode()));
     }
 
     /// Bytes that pass validation as one operation must decode to exactly that operation inside a batch.
     #[test]
-    fn an_operation_that_decodes_is_one_operation_of_a_batch(
+    fn an_operation_that_decodes_alone_decodes_the_same_in_a_batch(
         op in prop::sample::select(one_of_each()),
         tail in prop::collection::vec(any::<u8>(), 0..4),
     ) {
@@ -236,7 +236,7 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_a_snapshot_or_none(
+    fn decoding_arbitrary_bytes_as_a_snapshot_never_panics_and_uses_bounded_memory(
         bytes in prop::collection::vec(any::<u8>(), 0..400),
         piece_len in 1..100_usize,
     ) {
@@ -244,7 +244,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_snapshot_is_refused_or_means_something(bytes in damaged(snapshot_bytes()), piece_len in 1..100_usize) {
+    fn a_corrupted_snapshot_is_rejected_or_gives_a_usable_table(bytes in damaged(snapshot_bytes()), piece_len in 1..100_usize) {
         if let Ok(mut table) = with_bounded_memory(bytes.len(), || read_snapshot(&bytes, piece_len)) {
             for now in [10, 1_000, 100_000, u64::MAX] {
                 table.apply(&Batch { now: ClusterTime(now), ops: one_of_each() });
@@ -255,7 +255,7 @@ proptest! {
 
     /// A record with valid framing and arbitrary inner lengths.
     #[test]
-    fn any_record_behind_a_header_is_read_or_refused(body in prop::collection::vec(any::<u8>(), 1..300)) {
+    fn an_arbitrary_record_after_a_snapshot_header_never_causes_a_panic(body in prop::collection::vec(any::<u8>(), 1..300)) {
         let whole = snapshot_bytes();
         let header_len = u32::from_le_bytes(whole[..4].try_into().unwrap()) as usize + 4;
         let mut bytes = whole[..header_len].to_vec();
@@ -271,7 +271,7 @@ fn acquire_bytes(lock: &str, owner: &str, ttl: u32, wait: u32, metadata: Option<
 }
 
 #[test]
-fn nothing_outside_its_limits_gets_in_as_an_operation() {
+fn an_operation_with_a_field_outside_its_limits_does_not_decode() {
     let (name, label) = ("x".repeat(513), "x".repeat(257));
     let json = format!("{{\"a\":\"{}\"}}", "x".repeat(1_100));
     assert!(encoded(&acquire_bytes("db", "me", 1_000, 0, None)).decode().is_ok());
@@ -308,7 +308,7 @@ fn text_that_is_no_utf8_is_refused() {
 
 /// A length prefix of four gigabytes is rejected.
 #[test]
-fn a_record_of_an_impossible_length_is_refused_at_once() {
+fn a_record_of_an_impossible_length_is_rejected_immediately() {
     let mut reader = SnapshotReader::default();
     assert_eq!(reader.push(&[0xff, 0xff, 0xff, 0xff]), Err(SnapshotError::Malformed));
 }

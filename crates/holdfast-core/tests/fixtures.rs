@@ -335,7 +335,7 @@ fn a_snapshot_of_the_first_format_keeps_its_meaning() {
 
 /// State that no listing shows affects later entries, so these are compared too.
 #[test]
-fn the_future_of_the_snapshot_is_the_future_of_the_log() {
+fn a_restored_snapshot_and_a_replayed_log_behave_the_same_afterwards() {
     let (mut replayed, mut restored) = (table_of(&read(LOG)), restored());
     // Steps past the deadline of every wait, then past the end of the last lease, which lasts a day.
     for now in (5_500..700_000).step_by(500).chain([86_500_000]) {
@@ -349,7 +349,7 @@ fn the_future_of_the_snapshot_is_the_future_of_the_log() {
 
 /// Any change of the written bytes needs a new format number.
 #[test]
-fn the_first_format_is_written_as_it_always_was() {
+fn format_1_is_written_byte_for_byte_as_in_its_fixtures() {
     assert_eq!(written(&history()), LOG);
     assert_eq!(snapshot_of(&table_of(&history())), SNAPSHOT);
 }
@@ -392,7 +392,7 @@ fn history_2() -> Batch {
 }
 
 #[test]
-fn the_second_format_is_written_as_it_always_was() {
+fn format_2_is_written_byte_for_byte_as_in_its_fixtures() {
     let mut table = restored();
     let outcomes = table.apply(&history_2()).outcomes;
     assert_eq!(written(&[history_2()]), LOG_2);
@@ -469,7 +469,7 @@ fn history_3() -> Batch {
 }
 
 #[test]
-fn the_third_format_is_written_as_it_always_was() {
+fn format_3_is_written_byte_for_byte_as_in_its_fixtures() {
     let mut table = table_of(&read(&[LOG, LOG_2].concat()));
     let outcomes = table.apply(&history_3()).outcomes;
     let slots: Vec<_> = outcomes.iter().flatten().map(Answer::slots).collect();
@@ -529,7 +529,7 @@ fn history_of_prefixes() -> Batch {
 }
 
 #[test]
-fn owned_prefixes_are_written_as_they_always_were_and_keep_their_meaning() {
+fn owned_prefixes_match_their_fixtures_and_keep_their_meaning() {
     let log = include_bytes!("fixtures/format-3-prefixes.log");
     let snapshot = include_bytes!("fixtures/format-3-prefixes.snapshot");
     let mut replayed = LockTable::default();

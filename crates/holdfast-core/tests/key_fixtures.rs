@@ -183,7 +183,7 @@ fn snapshot_of(table: &LockTable) -> Vec<u8> {
 }
 
 #[test]
-fn the_key_space_is_written_as_it_always_was() {
+fn the_key_space_is_written_byte_for_byte_as_in_its_fixtures() {
     assert_eq!(written(&history()), [LOG, OUTCOMES, SNAPSHOT]);
     assert_eq!(written(&history_4()), [LOG_4, OUTCOMES_4, SNAPSHOT_4]);
     assert_eq!(written(&history_5()), [LOG_5, OUTCOMES_5, SNAPSHOT_5]);
@@ -201,7 +201,7 @@ fn version_5_keeps_the_record_of_a_take_over() {
 }
 
 #[test]
-fn version_4_keeps_the_move_the_time_and_the_callers_and_deadlines_of_keys() {
+fn version_4_keeps_the_migration_state_the_time_and_the_callers_and_deadlines_of_keys() {
     for table in replayed_and_restored(LOG_4, SNAPSHOT_4) {
         assert_eq!(snapshot_of(&table), SNAPSHOT_4);
         assert_eq!(table.upstream().phase, Phase::TakenOver);
@@ -228,7 +228,7 @@ fn a_log_and_a_snapshot_keep_their_keys() {
 }
 
 #[test]
-fn a_log_with_a_damaged_byte_never_panics_the_rules() {
+fn a_log_with_a_corrupted_byte_never_panics_the_state_machine() {
     let positions = [LOG, LOG_4, LOG_5].into_iter().flat_map(|log| (0..log.len()).map(move |at| (log, at)));
     for (mut log, at, flip) in
         positions.flat_map(|(log, at)| [1, 2, 0x40, 0x80].map(|flip| (log.to_vec(), at, flip)))

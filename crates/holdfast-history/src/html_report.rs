@@ -135,7 +135,7 @@ mod tests {
     use crate::checks::story::Story;
 
     #[test]
-    fn a_page_stands_for_itself_and_shows_no_text_as_markup() {
+    fn the_report_is_self_contained_and_escapes_html() {
         let mut story = Story::default();
         story.acquires("<b>", 0..5, 1_000).granted(1);
         story.acquires("b", 500..510, 1_000).granted(2);

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clocks_that_may_differ_make_a_lease_shorter_and_longer() {
+    fn clock_error_widens_the_bounds_of_a_lease() {
         let clock = Clock::new(50_000);
         assert_eq!(clock.at_least(1_000), 949 * NS_PER_MS);
         assert!(clock.at_most(1_000) > 1_052 * NS_PER_MS);

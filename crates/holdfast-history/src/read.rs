@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_from_before_the_question_is_refused() {
+    fn a_completion_before_its_invocation_is_rejected() {
         let complete = r#"{"complete":{"id":1,"at_ns":4,"outcome":{"unknown":{}}}}"#;
         assert!(error_of(&[HEADER, INVOKE, complete]).starts_with("line 3: at_ns:"));
     }

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_was_never_answered_runs_to_the_edge() {
+    fn a_call_without_a_response_extends_to_the_edge_of_the_timeline() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.reads(10..100).sees(&[], &[]);

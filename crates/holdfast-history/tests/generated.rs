@@ -30,7 +30,7 @@ fn assert_finds(by: Check, bug: Bug) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 80, ..ProptestConfig::default() })]
     #[test]
-    fn the_history_of_a_right_service_is_clean(
+    fn the_history_of_a_correct_service_is_clean(
         seed in any::<u64>(), clients in 1..12_usize, locks in 1..5_u64, operations in 1..600_u64,
     ) {
         let verdict = check(&history(Plan { seed, bug: Bug::None, clients, locks, operations }));
@@ -38,7 +38,7 @@ proptest! {
     }
 
     #[test]
-    fn the_history_of_a_right_service_is_clean_where_clocks_cannot_be_compared(seed in any::<u64>()) {
+    fn the_history_of_a_correct_service_is_clean_without_a_shared_clock(seed in any::<u64>()) {
         let header = Header::of_many_clocks();
         let history = History::new(header, run(plan(seed, Bug::None))).expect("a run writes a history");
         let verdict = check(&history);
@@ -46,7 +46,7 @@ proptest! {
     }
 
     #[test]
-    fn an_answer_that_is_lost_on_the_way_to_the_history_changes_nothing(seed in any::<u64>(), kept in 2..20_usize) {
+    fn missing_completions_cause_no_false_violation(seed in any::<u64>(), kept in 2..20_usize) {
         let entries = run(plan(seed, Bug::None)).into_iter().enumerate();
         let is_kept = |(at, entry): &(usize, _)| {
             !matches!(entry, holdfast_history::format::Entry::Complete(_)) || at % kept != 0
@@ -59,7 +59,7 @@ proptest! {
 }
 
 #[test]
-fn the_histories_have_everything_in_them_that_is_checked() {
+fn generated_histories_exercise_every_check() {
     let verdict: Verdict =
         check(&history(Plan { seed: 1, bug: Bug::None, clients: 8, locks: 3, operations: 2_000 }));
     let counts = verdict.counts;
@@ -126,12 +126,12 @@ fn a_service_that_refuses_a_second_release_is_found() {
 }
 
 #[test]
-fn a_service_that_releases_for_anybody_is_found() {
+fn a_service_that_releases_for_any_token_is_found() {
     assert_finds(Check::NothingLost, Bug::ReleasesForAnybody);
 }
 
 #[test]
-fn a_service_that_lets_readers_in_to_writers_is_found() {
+fn a_service_that_mixes_readers_and_writers_is_found() {
     assert_finds(Check::OneHolder, Bug::LetsReadersInToWriters);
     assert_finds(Check::NoEarlyGrant, Bug::LetsReadersInToWriters);
     assert_finds(Check::Linearizable, Bug::LetsReadersInToWriters);
@@ -143,7 +143,7 @@ fn a_service_that_lets_readers_pass_writers_is_found() {
 }
 
 #[test]
-fn a_service_that_gives_a_permit_too_many_is_found() {
+fn a_service_that_exceeds_the_permit_limit_is_found() {
     assert_finds(Check::OneHolder, Bug::GivesAPermitTooMany);
     assert_finds(Check::NoEarlyGrant, Bug::GivesAPermitTooMany);
 }
@@ -159,7 +159,7 @@ fn a_service_that_ignores_limits_is_found() {
 }
 
 #[test]
-fn a_service_that_expires_all_shares_at_once_is_found() {
+fn a_service_that_expires_all_shares_together_is_found() {
     assert_finds(Check::NothingLost, Bug::ExpiresAllSharesAtOnce);
 }
 

@@ -71,7 +71,7 @@ async fn compare_and_delete_releases_only_its_own_lock() {
 }
 
 #[tokio::test]
-async fn an_endless_script_is_stopped_wherever_it_hides() {
+async fn every_kind_of_endless_script_is_stopped() {
     let scripts = [
         "while true do end",
         "while true do pcall(function() while true do end end) end",
@@ -95,7 +95,7 @@ async fn an_endless_loop_of_commands_is_stopped() {
 }
 
 #[tokio::test]
-async fn a_greedy_script_is_stopped() {
+async fn a_script_that_exceeds_the_memory_limit_is_stopped() {
     let scripts = [
         "return string.rep('x', 2^30)",
         "local s = 'x' for i = 1, 29 do s = s .. s end",
@@ -167,7 +167,7 @@ async fn a_script_has_no_way_out_of_the_sandbox() {
 }
 
 #[tokio::test]
-async fn a_script_leaves_nothing_for_the_next() {
+async fn a_script_cannot_leave_global_state_for_the_next_script() {
     let scripts = [
         "left = 1",
         "_G.left = 1",
@@ -205,7 +205,7 @@ async fn a_script_that_stays_loaded_starts_afresh_with_its_own_arguments() {
 }
 
 #[tokio::test]
-async fn garbage_takes_no_room_from_this_script_or_the_next() {
+async fn garbage_does_not_count_against_the_memory_limit_of_this_script_or_the_next() {
     let mut client = Client::new();
     let text = "local s for i = 1, 3000 do s = string.rep('x', 1000) .. i end return #string.rep(s, 300)";
     for _ in 0..20 {
@@ -232,7 +232,7 @@ async fn a_script_that_needs_the_long_budget_has_its_effects_once() {
 }
 
 #[tokio::test]
-async fn a_key_that_a_script_names_by_itself_needs_its_right() {
+async fn a_key_that_a_script_computes_needs_permission_too() {
     let mut client = Client::new();
     client.environment.rights = Arc::new(|_, name| name == b"lock");
     client.fails(&[("return redis.call('incr', KEYS[1] .. ':fence')", "NOPERM")]).await;
@@ -271,7 +271,7 @@ async fn a_quick_script_runs_while_an_unknown_one_blocks_its_thread() {
 }
 
 #[tokio::test]
-async fn a_pipeline_goes_on_in_order_after_a_script_that_runs_away() {
+async fn a_pipeline_continues_in_order_after_a_runaway_script() {
     let mut client = Client::new();
     let text = "local n = redis.call('incr', 'n') while ARGV[1] == 'loop' do end return n";
     let script = client.compile(text).await.unwrap();

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_on_all_addresses_is_reached_where_the_initial_cluster_says() {
+    fn a_wildcard_listener_advertises_its_address_from_the_initial_cluster() {
         let list = Some("1=n1:7201,2=n2:7201".into());
         let config = config(ServeOptions { initial_cluster: list, ..Default::default() });
         let peer_addr = config.peer_addr(bound("0.0.0.0:7201"));

@@ -168,7 +168,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_that_opens_its_folder_is_alive_and_serves_nobody() {
+    async fn a_node_that_is_opening_its_data_directory_is_live_but_not_ready() {
         for (path, status) in [("/livez", 200), ("/readyz", 503), ("/v1/locks/a", 503)] {
             let request = Request::get(path).body(String::new()).unwrap();
             assert_eq!(startup_router().oneshot(request).await.unwrap().status(), status, "{path}");

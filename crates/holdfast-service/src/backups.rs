@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_backup_that_hangs_is_counted_as_failed_again_and_again() {
+    async fn a_hung_backup_counts_as_failed_at_every_overdue_interval() {
         let (plan, stats) =
             (BackupPlan { every: RETRY_AFTER, dir: "hung".into(), keep: 1 }, BackupStats::default());
         let (_disk, hang) = std::sync::mpsc::channel::<()>();
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn an_hourly_and_a_yearly_schedule_go_on_from_their_newest_file() {
+    fn hourly_and_yearly_schedules_resume_from_the_newest_backup_file() {
         for every in [1, 8_784].map(Duration::from_hours) {
             let folder = tempfile::tempdir().unwrap();
             let plan = BackupPlan { every, dir: folder.path().into(), keep: 1 };
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_tells_whose_it_is_and_when_it_was_taken() {
+    fn a_backup_file_name_contains_cluster_node_time_and_index() {
         let name = own().name(&header(1_700_000_000_123, 42));
         assert_eq!(name, "holdfast-00ff-2-20231114T221320123Z-42.hfbackup");
         assert_eq!(own().index(&name), Some(42));
@@ -339,20 +339,20 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_ahead_costs_no_new_backup() {
+    fn pruning_keeps_the_newest_backups_even_if_the_clock_was_ahead_earlier() {
         let (ahead, now) = (4_000_000_000, 1_700_000_000);
         assert_eq!(left_of(2, &[(ahead, 7), (ahead + 1, 9), (now, 10), (now + 1, 11)]), [10, 11]);
     }
 
     #[test]
-    fn while_nothing_happens_the_last_backup_stays_whatever_the_clock_says() {
+    fn pruning_on_an_idle_cluster_keeps_the_latest_backup_whatever_the_clock_says() {
         let (ahead, now) = (4_000_000_000, 1_700_000_000);
         assert_eq!(left_of(1, &[(ahead, 7), (now, 7)]), [7]);
         assert_eq!(left_of(2, &[(ahead, 7), (ahead + 1, 7), (now, 7), (now + 1, 7), (now + 2, 9)]), [7, 9]);
     }
 
     #[test]
-    fn only_the_oldest_own_files_go_and_only_own_unfinished_ones() {
+    fn pruning_deletes_only_this_nodes_oldest_and_unfinished_files() {
         let folder = tempfile::tempdir().unwrap();
         let plan = BackupPlan { every: Duration::from_secs(1), dir: folder.path().into(), keep: 2 };
         let taken: Vec<_> = (1..=4).map(|n| own().name(&header(1_700_000_000_000 + n * 1_000, n))).collect();

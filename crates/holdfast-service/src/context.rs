@@ -208,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_expired_operator_certificate_proves_nothing() {
+    fn an_expired_operator_certificate_is_an_invalid_credential() {
         let identity = Identity {
             role: holdfast_tls::Role::Operator,
             name: "olga".into(),

@@ -86,7 +86,7 @@ mod tests {
     const LENGTH: Question<(), String, usize> = Question::new(&[0x7f, 2], |(), text| text.len());
 
     #[test]
-    fn a_question_is_its_code_and_its_argument() {
+    fn a_peer_query_is_encoded_as_its_code_and_its_argument() {
         let message = encode(LENGTH.code, &"abc");
         assert_eq!(message, b"\x7f\x02\x03abc"[..]);
         assert_eq!(decode(LENGTH.answer_message(&(), &message)), Ok(3_usize));
@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_does_not_know_a_question_differs_from_a_silent_one() {
+    fn an_unsupported_peer_query_is_distinguished_from_no_response() {
         assert_eq!(decode::<usize>(Some(Bytes::new())), Err(NoAnswer::NotUnderstood));
         assert_eq!(decode::<usize>(None), Err(NoAnswer::Silent));
     }

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_that_moves_between_name_and_token_makes_another_key() {
+    fn moving_a_byte_between_name_and_token_changes_the_key() {
         assert_ne!(key("ab", "c123456789abcdef"), key("a", "bc123456789abcdef"));
     }
 

@@ -106,7 +106,7 @@ impl Node {
 }
 
 #[tokio::test]
-async fn an_operation_checks_its_right_and_quota_and_audits_refusals() {
+async fn an_operation_checks_permission_and_quota_and_audits_refusals() {
     let node = Node::start(&[("billing", "hold = ['a*']\nmost = { holds = 1 }")]).await;
     node.acquire("billing", "a1", json!({})).await.unwrap();
     assert_eq!(node.acquire("billing", "b", json!({})).await, Err(ErrorCode::Forbidden));
@@ -142,7 +142,7 @@ async fn a_privileged_call_is_audited_once_also_if_it_is_dropped() {
 }
 
 #[tokio::test]
-async fn a_queued_acquire_ends_with_its_grant_or_with_the_loss_of_its_right() {
+async fn a_queued_acquire_ends_when_it_is_granted_or_loses_its_permission() {
     let node = Node::start(&[("billing", "hold = ['a']"), ("shop", "hold = ['a']")]).await;
     let (held, name) = (node.acquire("root", "a", json!({"ttl_ms": 600_000})).await.unwrap(), lock("a"));
     let (contexts, mut waits) = (["billing", "shop"].map(|caller| node.context(caller)), Vec::new());

@@ -257,7 +257,7 @@ fn a_broken_file_is_named_and_changes_nothing() {
 }
 
 #[test]
-fn a_node_refuses_a_folder_that_is_not_a_nodes() {
+fn a_node_rejects_a_directory_without_a_node_certificate() {
     let ca = Ca::new();
     let open = |folder: &Path| NodeTls::open(folder, TlsMode::Both, RoleNames::default());
     assert_fails(open(&ca.issue(Subject::client("billing"))), "of the client \"billing\", not of a node");
@@ -282,7 +282,7 @@ fn two_cas_saved_on_windows_are_both_trusted_after_a_reload() {
 }
 
 #[test]
-fn a_client_shows_a_replaced_certificate_without_being_told() {
+fn a_client_picks_up_a_replaced_certificate_automatically() {
     let ca = Ca::new();
     let (n1, folder) = (node(&ca.node("n1")), ca.issue(Subject::client("before")));
     let (config, start) = (Arc::new(client(&folder)), std::time::Instant::now());

@@ -47,7 +47,7 @@ async fn sigstop_is_detected_and_sigcont_resumes() -> Result<(), DemoError> {
 }
 
 #[tokio::test]
-async fn a_program_that_does_not_exist_is_named() {
+async fn a_missing_executable_is_reported_by_name() {
     let mut harness = Harness::open().expect("a temporary folder");
     let missing = harness.start("worker", Command::new("no-such-program")).expect_err("there is none");
     assert!(missing.to_string().contains("no-such-program"), "{missing}");

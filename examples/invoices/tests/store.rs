@@ -33,7 +33,7 @@ macro_rules! both_stores_promise {
 
         /// The cases share a server, because starting it takes longer than running them.
         #[test]
-        fn postgres_keeps_the_same_promises() {
+        fn postgres_passes_the_same_store_tests() {
             let Some(postgres) = PrivatePostgres::start() else { return };
             $(
                 println!("{}", stringify!($promise));
@@ -45,13 +45,13 @@ macro_rules! both_stores_promise {
 
 both_stores_promise! {
     an_older_fence_is_refused_and_leaves_no_trace,
-    a_new_run_shuts_the_door_on_older_ones_before_it_writes_anything,
-    an_invoice_that_is_there_stays_as_it_is_but_the_fence_rises,
-    the_fences_of_different_locks_are_apart,
-    fences_compare_as_numbers_up_to_the_last_one,
-    of_two_holders_that_write_at_once_the_older_one_never_gets_in_after_the_newer_one,
-    stores_that_are_opened_at_once_make_their_tables_once,
-    a_customer_that_left_is_not_among_the_customers,
+    a_new_run_fences_off_older_runs_before_its_first_write,
+    an_existing_invoice_is_unchanged_but_the_fence_rises,
+    the_fences_of_different_locks_are_independent,
+    fences_compare_as_numbers_up_to_the_maximum,
+    a_stale_holder_stays_rejected_during_concurrent_writes,
+    stores_opened_concurrently_create_their_tables_once,
+    a_removed_customer_is_not_listed,
 }
 
 fn table(store: &mut dyn InvoiceStore) -> Vec<Invoice> {
@@ -69,14 +69,14 @@ fn an_older_fence_is_refused_and_leaves_no_trace(db: &str) {
     assert_eq!(store.newest_fence(LOCK).unwrap(), Some(8));
 }
 
-fn a_new_run_shuts_the_door_on_older_ones_before_it_writes_anything(db: &str) {
+fn a_new_run_fences_off_older_runs_before_its_first_write(db: &str) {
     let (mut old, mut new) = (store::open(db).unwrap(), store::open(db).unwrap());
     assert_eq!(old.begin_run(&fence_ref(1)).unwrap(), Ok(()));
     assert_eq!(new.begin_run(&fence_ref(2)).unwrap(), Ok(()));
     assert_eq!(old.write(LOCK, &invoice(1, 1)).unwrap(), Err(StaleFence { fence: 1, newest: 2 }));
 }
 
-fn an_invoice_that_is_there_stays_as_it_is_but_the_fence_rises(db: &str) {
+fn an_existing_invoice_is_unchanged_but_the_fence_rises(db: &str) {
     let mut store = store::open(db).unwrap();
     assert_eq!(store.write(LOCK, &invoice(1, 1)).unwrap(), Ok(Written::New));
     assert_eq!(store.write(LOCK, &invoice(1, 1)).unwrap(), Ok(Written::Already));
@@ -85,7 +85,7 @@ fn an_invoice_that_is_there_stays_as_it_is_but_the_fence_rises(db: &str) {
     assert_eq!(store.newest_fence(LOCK).unwrap(), Some(5));
 }
 
-fn the_fences_of_different_locks_are_apart(db: &str) {
+fn the_fences_of_different_locks_are_independent(db: &str) {
     let mut store = store::open(db).unwrap();
     assert_eq!(store.newest_fence(LOCK).unwrap(), None);
     assert_eq!(store.write("another", &invoice(1, 9)).unwrap(), Ok(Written::New));
@@ -93,7 +93,7 @@ fn the_fences_of_different_locks_are_apart(db: &str) {
     assert_eq!(store.newest_fence(LOCK).unwrap(), Some(3));
 }
 
-fn fences_compare_as_numbers_up_to_the_last_one(db: &str) {
+fn fences_compare_as_numbers_up_to_the_maximum(db: &str) {
     let mut store = store::open(db).unwrap();
     let last = (1 << 53) - 1;
     for fence in [9, 10, 1 << 40, last] {
@@ -103,7 +103,7 @@ fn fences_compare_as_numbers_up_to_the_last_one(db: &str) {
 }
 
 /// Two holders write concurrently. Once a holder's write is rejected, all its later writes must be rejected too.
-fn of_two_holders_that_write_at_once_the_older_one_never_gets_in_after_the_newer_one(db: &str) {
+fn a_stale_holder_stays_rejected_during_concurrent_writes(db: &str) {
     let start = Barrier::new(2);
     let write_all = |fence: u64, customers: &[i64]| -> Vec<bool> {
         let mut store = store::open(db).unwrap();
@@ -127,7 +127,7 @@ fn of_two_holders_that_write_at_once_the_older_one_never_gets_in_after_the_newer
     assert_eq!(table(&mut *store).len(), 50 + written, "what was refused left nothing");
 }
 
-fn stores_that_are_opened_at_once_make_their_tables_once(db: &str) {
+fn stores_opened_concurrently_create_their_tables_once(db: &str) {
     let start = Barrier::new(4);
     std::thread::scope(|scope| {
         for _ in 0..4 {
@@ -140,7 +140,7 @@ fn stores_that_are_opened_at_once_make_their_tables_once(db: &str) {
     assert_eq!(store::open(db).unwrap().customers().unwrap().len(), 5);
 }
 
-fn a_customer_that_left_is_not_among_the_customers(db: &str) {
+fn a_removed_customer_is_not_listed(db: &str) {
     let mut store = store::open(db).unwrap();
     store.add_customers(3).unwrap();
     store.remove_customer(2).unwrap();

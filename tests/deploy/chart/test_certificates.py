@@ -46,7 +46,7 @@ class Certificates(KubeletTest):
         self.assert_only_its_folder_renews_without_context()
         self.assertEqual(self.get("secret", "holdfast-node")["type"], "kubernetes.io/tls")
 
-    def test_a_folder_that_has_lost_its_type_renews_with_that_of_the_cluster(self):
+    def test_a_ca_directory_without_a_secret_type_renews_with_the_clusters_type(self):
         self.kubectl("apply", "--filename=-", stdin=self.secrets_without_context("ca"))
         (self.folder / "ca/secret-type").unlink()
         self.make_certs()

@@ -69,7 +69,7 @@ class ReplaceVolume(KubeletTest):
         self.start_nodes(3)
         self.assert_replaced_by(4)
 
-    def test_no_volume_is_deleted_while_its_node_answers_or_the_quorum_is_lost(self):
+    def test_no_volume_is_deleted_while_its_node_responds_or_the_quorum_is_lost(self):
         self.helm()
         self.start_nodes(3)
         before = self.claim()
@@ -79,7 +79,7 @@ class ReplaceVolume(KubeletTest):
         self.assertEqual(self.try_here(*self.command).returncode, 1)
         self.assertEqual(self.claim(), before)
 
-    def test_an_expired_folder_gives_way_to_the_secret(self):
+    def test_the_secret_is_used_when_the_local_certificate_has_expired(self):
         folder = f"certs/kubernetes-{self.namespace}/operator"
         self.run_here("holdfast", "certs", "operator", "operator", "--ca=ca", f"--out={folder}", "--valid-for=1s")
         self.helm()

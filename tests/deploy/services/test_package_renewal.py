@@ -35,13 +35,13 @@ class PackageRenewal(unittest.TestCase):
         self.assertEqual(self.renewed_folders(), set())
         self.assertEqual(self.shell("stat -c '%G %a' holdfast/certs/tls.key"), "holdfast 640\n")
 
-    def test_a_folder_that_the_operator_made_with_this_ca_keeps_its_names(self):
+    def test_a_directory_that_the_operator_created_with_this_ca_keeps_its_names(self):
         self.shell("holdfast certs node n1 --host locks.example --ca holdfast/ca --valid-for 2d")
         self.shell("holdfast-setup-certs n1; rm -r systemd")
         self.assertEqual(self.renewed_folders(), {"certs"})
         self.assertIn("locks.example", run("openssl", "x509", "-text", "-in", self.etc / "holdfast/certs/tls.crt"))
         self.assertFalse((self.etc / "systemd").exists(), "a renewal does not turn TLS on")
 
-    def test_a_folder_of_another_ca_is_left_alone(self):
+    def test_a_directory_of_another_ca_is_left_alone(self):
         self.shell("holdfast certs ca; holdfast certs node n1 --valid-for 2d; holdfast-setup-certs n1")
         self.assertEqual(self.renewed_folders(), set())

@@ -34,7 +34,7 @@ proptest::proptest! {
 
     /// The same log gives the same digest on every replica, with or without a snapshot in between.
     #[test]
-    fn a_replica_that_restored_a_snapshot_goes_on_as_the_others(script in script::strategies::scripts()) {
+    fn a_replica_restored_from_a_snapshot_stays_identical_to_the_others(script in script::strategies::scripts()) {
         replay::run(&script, u64::MAX)?;
     }
 

@@ -29,7 +29,7 @@ fn a_late_release_of_an_old_fence_changes_nothing() {
 }
 
 #[test]
-fn a_slow_snapshot_build_that_an_installed_one_overtakes_leaves_the_newer() {
+fn a_slow_snapshot_build_does_not_replace_a_newer_installed_snapshot() {
     let mut scenario = Scenario::new(3, FREQUENT_SNAPSHOTS);
     let slow = scenario.followers()[0];
     scenario.inject(Fault::Disk { who: Target::Node(slow), how: DiskFault::BulkStalled, ms: 60_000 });
@@ -60,7 +60,7 @@ fn a_slow_snapshot_build_that_an_installed_one_overtakes_leaves_the_newer() {
 }
 
 #[test]
-fn a_discarded_entry_is_never_reported_as_not_done_and_has_one_effect() {
+fn a_discarded_entry_is_never_reported_as_not_applied_and_takes_effect_at_most_once() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let old = scenario.leader();
     let before = executor::now();
@@ -89,7 +89,7 @@ fn a_discarded_entry_is_never_reported_as_not_done_and_has_one_effect() {
 }
 
 #[test]
-fn a_leader_that_is_cut_off_answers_renewals_in_time() {
+fn a_partitioned_leader_fails_renewals_in_bounded_time() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let leader = scenario.leader();
     scenario.hold(leader, 1, 60_000);
@@ -155,7 +155,7 @@ fn a_grant_to_a_dead_node_is_taken_back_after_a_loss_of_quorum() {
 }
 
 #[test]
-fn sixteen_planned_hand_overs_delay_an_expiry_by_less_than_they_may() {
+fn sixteen_leadership_transfers_delay_an_expiry_only_within_the_bound() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let ttl_ms = 12_000;
     let leader = scenario.leader();
@@ -195,7 +195,7 @@ fn sixteen_planned_hand_overs_delay_an_expiry_by_less_than_they_may() {
 }
 
 #[test]
-fn a_successors_clock_goes_on_from_its_leaders_time() {
+fn a_new_leaders_clock_continues_from_the_old_leaders_time() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let leader = scenario.leader();
     scenario.hold(leader, 1, 60_000);
@@ -241,7 +241,7 @@ fn a_waiter_that_resumes_at_another_node_keeps_its_grant() {
 }
 
 #[test]
-fn a_returning_client_costs_no_entry_during_a_hand_over() {
+fn a_client_that_queues_again_shares_the_log_entry_of_the_next_release() {
     const ROUNDS: u64 = 20;
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let leader = scenario.leader();

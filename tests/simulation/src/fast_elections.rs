@@ -19,7 +19,7 @@ fn shortest_timeout() -> Nanos {
 }
 
 #[test]
-fn a_killed_leader_is_replaced_long_before_anybody_would_miss_it() {
+fn a_killed_leader_is_replaced_within_half_the_election_timeout() {
     for nodes in [3, 5] {
         let mut scenario = Scenario::new(nodes, NO_SNAPSHOTS);
         let killed = Fault::Crash { who: Target::Leader, power: false, back_ms: 100_000 };
@@ -45,7 +45,7 @@ fn a_leader_that_falls_silent_is_replaced_soon_after_the_shortest_timeout() {
 }
 
 #[test]
-fn a_follower_that_alone_misses_the_leader_changes_nothing() {
+fn a_single_follower_that_cannot_hear_the_leader_causes_no_election() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let (leader, lonely) = (scenario.leader(), scenario.followers()[0]);
     let term = scenario.replica(leader).status().term;

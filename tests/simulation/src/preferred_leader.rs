@@ -64,7 +64,7 @@ fn the_next_priority_stands_in_until_the_preferred_node_is_back_and_no_hold_is_l
 }
 
 #[test]
-fn a_preferred_node_that_comes_and_goes_does_not_take_over() {
+fn a_flapping_preferred_node_does_not_become_leader() {
     let mut scenario = led_by_the_preferred_node();
     restart(&mut scenario, PREFERRED);
     until_led_by(&mut scenario, SECOND);
@@ -84,7 +84,7 @@ fn a_preferred_node_that_comes_and_goes_does_not_take_over() {
 }
 
 #[test]
-fn an_operators_transfer_goes_before_priorities_for_as_long_as_that_node_leads() {
+fn a_manual_transfer_overrides_priorities_while_that_node_leads() {
     let mut scenario = led_by_the_preferred_node();
     for (to, leader) in [(None, SECOND), (Some(SMALL_SITE), SMALL_SITE)] {
         assert_eq!(scenario.ask(SECOND, |replica| async move { replica.transfer(to).await }), Ok(leader));

@@ -20,7 +20,7 @@ fn leave_behind(scenario: &mut Scenario, node: NodeId) {
 }
 
 #[test]
-fn a_wait_that_ended_within_a_snapshot_is_answered_at_once() {
+fn a_wait_whose_end_was_skipped_by_a_snapshot_fails_with_an_unknown_outcome() {
     let mut scenario = Scenario::new(3, FREQUENT_SNAPSHOTS);
     let (leader, follower) = (scenario.leader(), scenario.followers()[0]);
     scenario.hold(leader, 1, 60_000);

@@ -37,7 +37,7 @@ fn seeds_of_the_keys_profile_show_no_violation() {
 }
 
 #[test]
-fn the_upstream_profile_moves_the_keys_both_ways() {
+fn the_upstream_profile_covers_a_take_over_and_a_hand_back() {
     let mut reports = (1..=20).map(|seed| simulate(&Plan::of(seed, Profile::Upstream)));
     let switches = ["a take-over", "a hand-back"];
     let report =

@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reserved_port_goes_to_no_other_listener_between_two_of_its_own() {
+    fn a_reserved_port_is_not_assigned_to_another_listener_while_unbound() {
         let reserved = [(); 100].map(|()| reserve_port(Ipv4Addr::LOCALHOST));
         for address in reserved {
             drop(TcpListener::bind(address).unwrap());

@@ -30,7 +30,7 @@ fn held_lock(number: usize) -> String {
 type Order = Arc<Mutex<Vec<Vec<(String, u64)>>>>;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn holds_fences_and_places_survive_a_killed_leader() {
+async fn holds_fences_and_queue_positions_survive_a_killed_leader() {
     let cluster = Cluster::start(3).await;
     let holders = hold_locks(&cluster).await;
     let leader = cluster.leader().await;

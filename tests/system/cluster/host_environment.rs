@@ -42,7 +42,7 @@ async fn the_soft_limit_of_open_files_is_raised_to_the_hard_one() {
 
 /// Of 320 descriptors the node keeps 128 for itself, and an eighth of the others for short calls: 168 are left.
 #[tokio::test(flavor = "multi_thread")]
-async fn short_calls_are_answered_however_many_clients_wait() {
+async fn short_requests_are_served_however_many_clients_wait() {
     const CLIENTS: usize = 240;
     let cluster = lone_node(Setup::nodes(1), "ulimit -n 320", "").await;
     let (client, hold) = (cluster.client(1), Attempt::at("db").ttl_ms(600_000));

@@ -9,7 +9,7 @@ use holdfast_tests::{
 use tokio::task::JoinSet;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_terminated_leader_hands_over_and_answers_calls_in_flight() {
+async fn a_terminated_leader_hands_over_and_responds_to_requests_in_flight() {
     const ROUNDS: usize = 5;
     let cluster = Cluster::start(3).await;
     let mut gaps = Vec::new();

@@ -44,7 +44,7 @@ fn assert_foreign(answer: &Answer, lock: &str) {
 }
 
 #[tokio::test]
-async fn a_moved_prefix_never_has_two_holders_and_its_fences_go_up() {
+async fn a_prefix_moved_between_clusters_never_has_two_holders_and_its_fences_rise() {
     // The cluster that starts first has the lower fences.
     let (billing, main) = (Cluster::start(1).await, Cluster::start(3).await);
     assert!(shell(example(1), &main, &billing).await.status.success());
@@ -83,7 +83,7 @@ async fn a_moved_prefix_never_has_two_holders_and_its_fences_go_up() {
 }
 
 #[tokio::test]
-async fn every_route_that_grants_refuses_a_foreign_name_and_waiters_are_told() {
+async fn every_granting_route_rejects_a_foreign_name_and_waiters_are_notified() {
     let cluster = Setup { args: vec!["--audit=security".into()], ..Setup::nodes(1) }.start().await;
     let client = cluster.client(1);
     acquire(&cluster, 1, &Attempt::at("us").ttl_ms(HOUR_MS)).await.ok();
@@ -118,7 +118,7 @@ async fn every_route_that_grants_refuses_a_foreign_name_and_waiters_are_told() {
 }
 
 #[tokio::test]
-async fn the_redis_port_refuses_new_takes_of_a_foreign_name_and_a_move_waits_for_the_old_ones() {
+async fn new_redis_locks_on_a_foreign_name_are_rejected_and_existing_ones_delay_the_prefix_change() {
     let cluster = Setup::nodes(1).with_redis().start().await;
     acquire(&cluster, 1, &Attempt::at("ready")).await.ok();
     let mut redis = cluster.node(1).redis().await;
@@ -142,7 +142,7 @@ async fn the_redis_port_refuses_new_takes_of_a_foreign_name_and_a_move_waits_for
 }
 
 #[tokio::test]
-async fn a_wrong_change_is_refused_with_its_field_and_changes_nothing() {
+async fn an_invalid_prefix_change_is_rejected_with_its_field_and_changes_nothing() {
     let cluster = Cluster::start(1).await;
     let (client, json) = (cluster.client(1), [("content-type", "application/json")]);
     for (body, status, cause) in [

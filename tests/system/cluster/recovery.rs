@@ -115,7 +115,7 @@ async fn queue_of_node(cluster: &Cluster, node: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn recover_is_refused_while_another_voter_answers() {
+async fn recover_is_refused_while_another_voter_responds() {
     let cluster = Cluster::start(3).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     let survivor = cluster.others(cluster.leader().await)[0];

@@ -27,7 +27,7 @@ pub(crate) async fn refuses_to_start(node: &Node, because: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_data_directory_takes_one_process_and_one_node_id() {
+async fn a_data_directory_allows_one_process_and_one_node_id() {
     let cluster = Cluster::start(1).await;
     let folder = cluster.node(1).data_dir();
     refuses_to_start(&node_on_new_addresses(&cluster, 1, folder, &[]), &["in use by another process"]).await;
@@ -39,7 +39,7 @@ async fn a_data_directory_takes_one_process_and_one_node_id() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn existing_data_is_never_a_second_bootstrap() {
+async fn a_node_with_existing_data_ignores_a_new_initial_cluster() {
     let cluster = Cluster::start(1).await;
     let hold = Attempt::at("db").ttl_ms(LONG_MS);
     let fence = cluster.client(1).acquire(&hold).await.unwrap().ok().fence();

@@ -59,7 +59,7 @@ async fn the_dead_holders_lock_is_there_for_a_newcomer(client: Client) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiters_are_let_in_one_lease_at_a_time() {
+async fn waiters_are_granted_one_lease_at_a_time() {
     const TTL: Duration = Duration::from_secs(3);
     let cluster = Cluster::start(3).await;
     let mut attempts = JoinSet::new();

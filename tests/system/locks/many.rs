@@ -75,7 +75,7 @@ async fn holds_and_waits_for_many_locks_survive_a_failover() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deadlock_is_refused_at_once_with_its_locks() {
+async fn a_deadlock_is_refused_immediately_with_its_locks() {
     let cluster = Cluster::start(3).await;
     let attempt = |lock: &str, owner: &str| Attempt::at(lock).owner(owner).ttl_ms(600_000);
     let (a, b) = (attempt("a", "alice"), attempt("b", "bob"));

@@ -49,7 +49,7 @@ async fn twenty_five_waiters_at_all_nodes_are_served_in_fifo_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_release_lets_one_waiter_in_and_a_repeated_call_keeps_its_place() {
+async fn one_release_grants_one_waiter_and_a_retry_keeps_its_place() {
     let cluster = Cluster::start(3).await;
     let holder = Attempt::at("db").owner("holder").ttl_ms(LONG_MS);
     let fence = cluster.retrying_client(0).acquire(&holder).await.ok().fence();

@@ -227,7 +227,7 @@ async fn the_stream_is_server_sent_events_with_keep_alives() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_long_poll_answers_when_something_happens_to_its_lock() {
+async fn a_long_poll_returns_when_its_lock_changes() {
     let cluster = Cluster::start(3).await;
     let attempt = Attempt::at("a");
     cluster.client(1).acquire(&attempt).await.unwrap().ok();

@@ -122,7 +122,7 @@ async fn a_leader_whose_fsync_hangs_hands_over_feeds_its_watchdog_and_recovers()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_follower_whose_fsync_hangs_sends_its_waiters_away_and_they_keep_their_places() {
+async fn a_follower_whose_fsync_hangs_fails_its_waits_and_the_waiters_keep_their_places() {
     let cluster = Setup::nodes(3).make();
     start_with_disk_faults(&cluster);
     cluster.start_all();

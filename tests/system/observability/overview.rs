@@ -37,7 +37,7 @@ async fn three_nodes() -> Cluster {
 }
 
 #[tokio::test]
-async fn every_node_counts_the_refusals_of_all_and_reports_every_machine_also_after_a_restart() {
+async fn every_node_reports_cluster_wide_refusals_and_all_nodes_even_after_a_restart() {
     let cluster = three_nodes().await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
     for id in cluster.ids() {
@@ -66,7 +66,7 @@ async fn every_node_counts_the_refusals_of_all_and_reports_every_machine_also_af
 }
 
 #[tokio::test]
-async fn force_release_all_ends_more_holds_than_one_call_takes_and_only_those_of_its_host() {
+async fn force_release_all_spans_several_requests_and_ends_only_its_hosts_holds() {
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);
     for batch in 0..201 {

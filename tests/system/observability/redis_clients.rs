@@ -29,7 +29,7 @@ async fn waiters_become(client: &Client, lock: &str, methods: &[&str]) {
 }
 
 #[tokio::test]
-async fn a_sleeper_at_another_node_counts_as_waiting_and_wakes_at_a_forced_end() {
+async fn a_blocked_client_at_another_node_counts_as_waiting_and_wakes_on_a_force_release() {
     let cluster = start(3, &[]).await;
     let client = cluster.client(1);
     for (lock, sleep, method, woken) in [
@@ -75,7 +75,7 @@ async fn the_time_without_progress_grows_at_every_node_of_an_idle_cluster() {
 }
 
 #[tokio::test]
-async fn a_poller_counts_once_on_any_connections_and_the_loser_of_a_race_does_not() {
+async fn a_poller_counts_once_across_connections_and_a_single_failed_try_does_not_count() {
     let cluster = start(1, &[]).await;
     let client = cluster.client(1);
     client.acquire(&Attempt::at("job").ttl_ms(600_000)).await.unwrap().ok();
@@ -97,7 +97,7 @@ async fn a_poller_counts_once_on_any_connections_and_the_loser_of_a_race_does_no
 }
 
 #[tokio::test]
-async fn a_client_that_gives_up_and_sleeps_on_a_similar_name_is_neither_counted_nor_woken() {
+async fn a_client_that_gives_up_and_blocks_on_a_similar_name_is_neither_counted_nor_woken() {
     let cluster = start(1, &[]).await;
     let client = cluster.client(1);
     let mut holder = cluster.node(1).redis().await;
@@ -123,7 +123,7 @@ async fn a_client_that_gives_up_and_sleeps_on_a_similar_name_is_neither_counted_
 }
 
 #[tokio::test]
-async fn each_owner_that_repeats_a_token_at_a_plain_key_waits_and_a_cache_does_not() {
+async fn owners_that_retry_a_token_at_a_plain_key_count_as_waiters_and_a_cache_does_not() {
     let cluster = start(1, &[]).await;
     let mut redis = cluster.node(1).redis().await;
     assert_eq!(redis.ask("SET job a-long-value-of-a-cache").await, "OK");
@@ -141,7 +141,7 @@ async fn each_owner_that_repeats_a_token_at_a_plain_key_waits_and_a_cache_does_n
 }
 
 #[tokio::test]
-async fn only_a_take_that_was_renewed_before_becomes_overdue() {
+async fn only_a_previously_renewed_redis_lock_becomes_overdue() {
     let cluster = start(1, &[]).await;
     let mut redis = cluster.node(1).redis().await;
     assert_eq!(redis.pipeline(&["SET never t NX PX 42000", "SET once t NX PX 60000"]).await, "[OK, OK]");

@@ -30,7 +30,7 @@ async fn waiters_at_all_nodes_get_the_elements_in_the_order_of_their_arrival() {
 }
 
 #[tokio::test]
-async fn an_abandoned_call_takes_nothing() {
+async fn an_abandoned_blocking_pop_consumes_no_element() {
     let cluster = start(1).await;
     let (mut gone, mut redis) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
     gone.send(&["BLPOP signal 0"]).await;

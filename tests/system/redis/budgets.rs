@@ -12,7 +12,7 @@ async fn repeat_in_transaction(redis: &mut RedisConnection, command: &str, times
 }
 
 #[tokio::test]
-async fn removing_from_a_long_list_costs_only_the_way_to_the_element() {
+async fn lrem_on_a_long_list_is_charged_only_for_the_elements_that_it_scans() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
     redis.pipeline(&vec![format!("RPUSH list{}", " a".repeat(512)); 128]).await;

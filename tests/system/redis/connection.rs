@@ -5,7 +5,7 @@ use holdfast_tests::{RedisReply, Setup};
 use super::{log_length, metric_becomes, start};
 
 #[tokio::test]
-async fn the_first_commands_of_clients_get_the_answers_that_they_need() {
+async fn the_connection_setup_commands_of_clients_get_the_expected_replies() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
     let greeting =
@@ -64,7 +64,7 @@ async fn a_cluster_without_a_policy_accepts_any_password_and_says_so_once() {
 }
 
 #[tokio::test]
-async fn a_pipeline_is_answered_in_order_with_few_entries_of_the_log() {
+async fn a_pipeline_gets_its_replies_in_order_and_uses_few_log_entries() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
     let mixed =
@@ -81,7 +81,7 @@ async fn a_pipeline_is_answered_in_order_with_few_entries_of_the_log() {
 }
 
 #[tokio::test]
-async fn a_client_that_closes_its_side_gets_its_answers_and_its_release_is_done() {
+async fn a_client_that_half_closes_gets_its_replies_and_its_release_is_applied() {
     let cluster = start(1).await;
     let (mut redis, mut netcat) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
     assert_eq!(redis.ask("SET job token NX").await, "OK");
@@ -114,7 +114,7 @@ async fn a_web_page_runs_no_command() {
 }
 
 #[tokio::test]
-async fn a_node_that_serves_refuses_to_flush() {
+async fn a_production_node_rejects_flush_commands() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
     assert_eq!(redis.ask("SET k v").await, "OK");

@@ -44,7 +44,7 @@ async fn sixty_four_clients_that_run_one_script_on_one_key_all_finish() {
 }
 
 #[tokio::test]
-async fn one_of_many_takes_with_an_equal_value_wins_and_refused_ones_write_nothing() {
+async fn one_of_many_acquires_with_the_same_value_wins_and_refusals_write_nothing() {
     let cluster = start(3).await;
     let take = async |mut redis: RedisConnection| redis.ask("SET job 1 NX").await.to_string();
     let mut replies = all_clients(&cluster, take).await;
@@ -60,7 +60,7 @@ async fn one_of_many_takes_with_an_equal_value_wins_and_refused_ones_write_nothi
 }
 
 #[tokio::test]
-async fn a_write_is_seen_at_once_at_every_node() {
+async fn a_write_is_visible_immediately_at_every_node() {
     let cluster = start(3).await;
     let mut nodes = connect_to_each(&cluster).await;
     for round in 0..30 {
@@ -94,7 +94,7 @@ async fn a_redlock_client_with_three_addresses_is_told_what_to_change() {
 }
 
 #[tokio::test]
-async fn a_crowd_on_one_key_shares_log_entries() {
+async fn concurrent_writers_of_one_key_share_log_entries() {
     let cluster = start(1).await;
     let mut crowd = Vec::new();
     for _ in 0..400 {

@@ -32,7 +32,7 @@ async fn a_killed_leader_loses_no_lock_and_no_command_counts_twice() {
 }
 
 #[tokio::test]
-async fn without_a_quorum_commands_get_loading_and_an_abandoned_take_is_never_made() {
+async fn without_a_quorum_commands_get_loading_and_an_abandoned_acquire_is_never_applied() {
     let cluster = start(3).await;
     let node = cluster.node(cluster.others(cluster.leader().await)[0]);
     lose_quorum(&cluster, node.id()).await;
@@ -75,7 +75,7 @@ async fn a_watch_that_found_no_leader_aborts_the_transaction_unless_it_is_repeat
 }
 
 #[tokio::test]
-async fn a_node_that_stays_without_a_leader_sends_its_clients_away() {
+async fn a_node_that_stays_without_a_leader_disconnects_its_clients() {
     let cluster = start(2).await;
     let (mut redis, mut subscriber) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
     subscriber.ask("SUBSCRIBE jobs").await;
@@ -120,7 +120,7 @@ async fn a_restored_cluster_has_the_keys_of_all_types_and_databases() {
 }
 
 #[tokio::test]
-async fn a_client_that_leaves_during_an_election_has_its_release_done_and_its_take_dropped() {
+async fn a_disconnect_during_an_election_applies_the_release_and_drops_the_acquire() {
     let cluster = start(2).await;
     let mut redis = cluster.node(1).redis().await;
     assert_eq!(redis.ask("SET a t NX").await, "OK");

@@ -23,7 +23,7 @@ async fn a_script_gets_the_fence_that_http_shows() {
 }
 
 #[tokio::test]
-async fn a_restore_takes_no_fence_back() {
+async fn fences_keep_rising_after_a_restore() {
     let old = start(1).await;
     let file = old.folder().join("backup");
     json_output(&back_up(old.client(1).url(), &file));

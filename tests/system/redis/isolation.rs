@@ -19,7 +19,7 @@ async fn on_all_keys(redis: &mut RedisConnection, command: &str, expected: &str)
 }
 
 #[tokio::test]
-async fn large_renewals_pass_commands_that_overload_a_node_and_wait_for_a_frozen_member() {
+async fn large_renewals_overtake_heavy_commands_that_are_waiting_for_a_frozen_member() {
     const CONNECTIONS: u32 = 60;
     let setup = Setup { args: vec!["--election-timeout=2s".into()], ..Setup::nodes(3) };
     let cluster = setup.with_redis().start().await;
@@ -56,7 +56,7 @@ async fn a_transaction_on_a_lock_may_have_large_replies_and_writes_once() {
 }
 
 #[tokio::test]
-async fn the_waits_of_a_dead_program_end_a_few_in_each_entry() {
+async fn the_waits_of_a_dead_client_end_in_small_batches() {
     const WAITS: usize = 150;
     let cluster = start(1).await;
     let client = cluster.client(1);
@@ -83,7 +83,7 @@ async fn the_waits_of_a_dead_program_end_a_few_in_each_entry() {
 }
 
 #[tokio::test]
-async fn a_restarted_node_that_has_not_caught_up_sends_renewals_to_another() {
+async fn a_restarted_node_rejects_renewals_until_it_has_caught_up() {
     let cluster = start(2).await;
     cluster.kill_all();
     let node = cluster.node(1);

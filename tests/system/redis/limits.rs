@@ -6,7 +6,7 @@ use super::{metric_becomes, start};
 use crate::cluster::startup::limit_files;
 
 #[tokio::test]
-async fn an_oversized_command_or_transaction_is_refused_and_the_connection_goes_on() {
+async fn an_oversized_command_or_transaction_is_rejected_and_the_connection_stays_open() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
     redis.call(&["SET", "k", &"v".repeat(1 << 20)]).await.has("more than 65536 bytes");
@@ -50,7 +50,7 @@ async fn a_full_key_space_refuses_new_keys_and_evicts_none() {
 }
 
 #[tokio::test]
-async fn clients_that_do_not_read_are_disconnected_with_an_error_and_disturb_nobody() {
+async fn clients_that_do_not_read_are_disconnected_with_an_error_and_affect_no_other_client() {
     let cluster = start(1).await;
     let node = cluster.node(1);
     let (mut redis, mut subscriber, mut greedy) =

@@ -31,7 +31,7 @@ async fn compare_with_redis(ours: [SocketAddr; 3], protocol: &'static str, compa
 }
 
 #[tokio::test]
-async fn forwarded_commands_get_the_answers_of_redis() {
+async fn forwarded_commands_get_the_same_replies_as_in_redis() {
     for protocol in ["2", "3"] {
         let Some(old) = RealRedis::start().await else { return };
         let cluster = old.behind_a_node().start().await;
@@ -47,12 +47,12 @@ async fn forwarded_commands_get_the_answers_of_redis() {
 }
 
 #[tokio::test]
-async fn random_commands_and_scripts_get_the_answers_of_redis_in_resp2() {
+async fn random_commands_and_scripts_get_the_same_replies_as_in_redis_with_resp2() {
     with_both_sides("2", |comparison| (0..40).for_each(|seed| comparison.play(seed))).await;
 }
 
 #[tokio::test]
-async fn random_commands_and_scripts_get_the_answers_of_redis_in_resp3() {
+async fn random_commands_and_scripts_get_the_same_replies_as_in_redis_with_resp3() {
     with_both_sides("3", |comparison| (40..80).for_each(|seed| comparison.play(seed))).await;
 }
 

@@ -42,7 +42,7 @@ async fn connect(config: ClientConfig, address: SocketAddr) -> Option<RedisConne
 }
 
 #[tokio::test]
-async fn only_the_redis_port_and_the_sentinel_port_take_tls_1_2() {
+async fn only_the_redis_port_and_the_sentinel_port_accept_tls_1_2() {
     let secured = secured(&section("billing", "hold = ['invoices:*']")).await;
     let node = secured.cluster.node(1);
     let mut roots = RootCertStore::empty();
@@ -131,7 +131,7 @@ async fn a_connection_outlasts_its_identity_token_only_with_a_new_one() {
 }
 
 #[tokio::test]
-async fn rights_hold_for_every_key_and_channel_also_inside_scripts() {
+async fn permissions_apply_to_every_key_and_channel_even_inside_scripts() {
     let secured = secured(&section("billing", "hold = ['invoices:*']\nread = ['jobs:*']")).await;
     let mut olga = with_certificate(&secured, "olga").await;
     assert_eq!(olga.ask("MSET jobs:1 a payroll b").await, "OK");
@@ -194,7 +194,7 @@ async fn a_new_policy_ends_the_waits_and_subscriptions_that_it_forbids() {
 }
 
 #[tokio::test]
-async fn a_quota_refuses_only_the_take_that_exceeds_it() {
+async fn a_quota_rejects_only_the_acquire_that_exceeds_it() {
     let secured = secured(&section("billing", "hold = ['*']\nmost = { holds = 2, waits = 0 }")).await;
     let mut redis = with_certificate(&secured, "billing").await;
     let replies = redis.pipeline(&["SET a t NX", "SET b t NX", "SET c t NX", "GET a"]).await;

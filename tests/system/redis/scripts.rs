@@ -33,7 +33,7 @@ async fn a_loaded_script_outlives_the_node_that_loaded_it() {
 }
 
 #[tokio::test]
-async fn runaway_scripts_cost_their_callers_an_error_and_nobody_else_a_renewal() {
+async fn runaway_scripts_fail_without_blocking_other_clients_renewals() {
     let cluster = start(3).await;
     let leader = cluster.node(cluster.leader().await);
     let mut holder = leader.redis().await;

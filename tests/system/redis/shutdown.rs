@@ -7,7 +7,7 @@ use super::sentinel::{all_name_the_leader, sentinel};
 use super::{ask_until_served, metric_becomes, start};
 
 #[tokio::test]
-async fn a_leader_that_stops_is_no_longer_named_and_keeps_a_holder_until_its_release() {
+async fn a_stopping_leader_is_no_longer_advertised_and_serves_a_holder_until_its_release() {
     let cluster = start(3).await;
     let node = cluster.node(cluster.leader().await);
     let (mut holder, mut former) = (node.redis().await, node.redis().await);
@@ -31,7 +31,7 @@ async fn a_leader_that_stops_is_no_longer_named_and_keeps_a_holder_until_its_rel
 }
 
 #[tokio::test]
-async fn a_node_that_stops_answers_its_waiters_and_does_not_wait_for_ever_for_a_holder() {
+async fn a_stopping_node_replies_to_its_waiters_and_does_not_wait_forever_for_a_holder() {
     let cluster = start(1).await;
     let node = cluster.node(1);
     let (mut holder, mut waiter, mut subscriber) =

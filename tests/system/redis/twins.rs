@@ -27,7 +27,7 @@ async fn no_redis_command_ends_a_hold_that_was_taken_over_http() {
 }
 
 #[tokio::test]
-async fn a_take_is_a_hold_with_a_fence_and_its_http_waiter_comes_before_any_poller() {
+async fn a_redis_lock_has_a_fence_and_its_http_waiter_goes_before_any_poller() {
     let cluster = start(3).await;
     let (http, mut redis) = (cluster.retrying_client(0), cluster.node(2).redis().await);
     assert_eq!(redis.pipeline(&["CLIENT SETNAME worker-1", "SET job t NX PX 60000"]).await, "[OK, OK]");
@@ -51,7 +51,7 @@ async fn a_take_is_a_hold_with_a_fence_and_its_http_waiter_comes_before_any_poll
 }
 
 #[tokio::test]
-async fn an_operator_ends_a_take() {
+async fn an_operator_force_releases_a_redis_lock() {
     let cluster = start(1).await;
     let (http, mut redis) = (cluster.retrying_client(0), cluster.node(1).redis().await);
     assert_eq!(redis.ask("SETNX job t").await, "1");
@@ -61,7 +61,7 @@ async fn an_operator_ends_a_take() {
 }
 
 #[tokio::test]
-async fn why_names_a_key_that_was_never_taken_and_a_take_without_a_ttl() {
+async fn why_explains_a_plain_key_and_a_redis_lock_without_a_ttl() {
     let cluster = start(1).await;
     let why = async |name: &str| typed(cluster.client(1).url(), &format!("why {name}")).await.ok();
     let commands = ["SET take t NX", "INCR counter", "SET plain v PX 600000", "SELECT 3", "SETNX lock:job t"];
@@ -79,7 +79,7 @@ async fn why_names_a_key_that_was_never_taken_and_a_take_without_a_ttl() {
 }
 
 #[tokio::test]
-async fn the_command_line_shows_the_takes_of_an_owner_and_ends_them_all() {
+async fn the_cli_lists_an_owners_redis_locks_and_force_releases_them_all() {
     let cluster = start(1).await;
     let run = async |line: &str| typed(cluster.client(1).url(), line).await.ok();
     let (mut dead, mut other) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
@@ -113,7 +113,7 @@ async fn the_command_line_shows_the_takes_of_an_owner_and_ends_them_all() {
 }
 
 #[tokio::test]
-async fn a_blind_delete_of_another_connections_take_shows_in_the_history_and_the_metrics() {
+async fn a_blind_delete_of_another_connections_redis_lock_shows_in_history_and_metrics() {
     let cluster = start(1).await;
     let (mut holder, mut other) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
     assert_eq!(holder.pipeline(&["SETNX own t", "SETNX job t"]).await, "[1, 1]");
@@ -126,7 +126,7 @@ async fn a_blind_delete_of_another_connections_take_shows_in_the_history_and_the
 }
 
 #[tokio::test]
-async fn a_take_of_another_clusters_name_is_audited() {
+async fn a_redis_acquire_of_another_clusters_name_is_audited() {
     let setup = Setup { args: vec!["--audit=security".into()], ..Setup::nodes(1) };
     let cluster = setup.with_redis().start().await;
     typed(cluster.client(1).url(), "prefixes set eu:*").await.ok();

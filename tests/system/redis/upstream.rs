@@ -33,7 +33,7 @@ async fn a_caller_reaches_only_its_own_keys_at_the_old_redis() {
 }
 
 #[tokio::test]
-async fn forwarded_takes_are_throttled_and_releases_are_not() {
+async fn forwarded_acquires_are_throttled_and_releases_are_not() {
     let Some(old) = RealRedis::start().await else { return };
     let secured = Secured::start(old.behind_a_node(), &[]).await;
     secured.apply(&section("billing", "hold = ['*']\nmost = { calls_per_s = 1 }")).await;

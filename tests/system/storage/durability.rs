@@ -21,7 +21,7 @@ fn is_log(descriptor: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_success_is_answered_after_its_fsync() {
+async fn every_success_response_is_sent_after_its_fsync() {
     const CLIENTS: usize = 4;
     const LOCKS_EACH: usize = 8;
     if require_program("strace").is_none() {
@@ -80,7 +80,7 @@ const VOTE_RECORD: [u8; 3] = [b'H', b'R', 2];
 const FRAME_KIND_AT: usize = 12;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_vote_is_answered_after_its_fsync() {
+async fn a_vote_response_is_sent_after_its_fsync() {
     if require_program("strace").is_none() {
         return;
     }

@@ -44,7 +44,7 @@ async fn redis(cluster: &Cluster, command: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn fences_fall_with_reverted_disks_until_a_restore_lifts_them() {
+async fn fences_fall_after_a_disk_rollback_until_a_restore_raises_them() {
     let (cluster, forgotten) = reverted().await;
     let early = Attempt::at("payouts").ttl_ms(600_000);
     assert!(cluster.retrying_client(0).acquire(&early).await.ok().fence() < forgotten);
@@ -65,7 +65,7 @@ async fn fences_fall_with_reverted_disks_until_a_restore_lifts_them() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recovery_lifts_the_fences_of_a_reverted_disk() {
+async fn a_recovery_raises_the_fences_after_a_disk_rollback() {
     let (cluster, forgotten) = reverted().await;
     cluster.kill_all();
     let folder = cluster.node(1).data_dir().to_str().unwrap();

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_gap_since_the_fault_counts() {
+    fn the_longest_gap_is_measured_from_the_fault_onwards() {
         let start = Instant::now();
         let after = |ms| start + Duration::from_millis(ms);
         let results = at(start, &[0, 900, 910, 1_300, 1_310]);

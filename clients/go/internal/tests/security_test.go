@@ -82,7 +82,7 @@ func TestHolderWhoseCertificateWasRenewedKeepsItsLock(t *testing.T) {
 	ok(t, held.Release(t.Context()))
 }
 
-func TestHalfCopiedFolderLeavesTheLastGoodFilesInUse(t *testing.T) {
+func TestHalfCopiedDirectoryLeavesTheLastGoodFilesInUse(t *testing.T) {
 	s := startSecured(t)
 	locks := s.connect("olga")
 	s.write("olga/tls.key", "-----BEGIN PRIVATE")

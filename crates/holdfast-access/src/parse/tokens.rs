@@ -108,7 +108,7 @@ mod tests {
     use crate::parse;
 
     #[test]
-    fn an_entry_needs_an_issuer_an_audience_and_a_claim_that_narrows_it() {
+    fn a_token_rule_needs_an_issuer_an_audience_and_a_restrictive_claim() {
         let entry = |rest: &str| format!("[[a.tokens]]\nissuer = 'i'\naudience = 'h'\n{rest}\n");
         let issuers = (0..=ISSUERS_MAX).map(|n| entry("claims.sub = 's'").replace("'i'", &format!("'{n}'")));
         for (text, line, field, problem) in [

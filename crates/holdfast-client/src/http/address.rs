@@ -132,14 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn an_address_without_a_scheme_uses_tls_if_anything_else_does() {
+    fn an_address_without_a_scheme_uses_tls_if_other_settings_imply_it() {
         assert_eq!(urls("a:1,b:80,http://c:3", true), "https://a:1/ https://b:80/ http://c:3/");
         assert_eq!(urls("a:1,https://b:2", false), "https://a:1/ https://b:2/");
         assert_eq!(urls("a:443", false), "https://a/");
     }
 
     #[test]
-    fn a_bad_endpoint_is_rejected_with_its_mistake_and_an_example_but_no_secret() {
+    fn a_bad_endpoint_is_rejected_with_the_cause_and_an_example_but_no_secret() {
         for (text, mistake) in [
             ("secret@a", "a host and a port"),
             ("7101", "a host and a port"),

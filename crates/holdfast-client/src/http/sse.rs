@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_are_found_however_the_stream_is_cut() {
+    fn messages_are_parsed_wherever_the_stream_is_split() {
         let stream = "id: 4\n\n:\n\nevent: acquired\nid: 5\ndata: {\"a\":1}\n\nevent: rel";
         let expected = [
             Message { id: Some(4), ..Message::default() },

@@ -44,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn a_parent_that_lists_no_holds_names_its_lock() {
+    fn outer_holds_fall_back_to_the_parents_lock_and_fence_variables() {
         let own = [("HOLDFAST_LOCK", "a"), ("HOLDFAST_FENCE", "7")];
         let read = |own: &[(&str, &str)]| {
             let own = own.to_vec();

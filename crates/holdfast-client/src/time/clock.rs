@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn a_span_into_the_future_counts_as_none() {
+    fn the_time_elapsed_since_a_future_instant_is_zero() {
         let now = Clock::system().now();
         assert_eq!(now.since(now.after(Duration::from_secs(1))), Duration::ZERO);
     }

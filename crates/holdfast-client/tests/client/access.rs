@@ -92,7 +92,7 @@ async fn a_holder_renews_with_a_replaced_key_file() {
 }
 
 #[test]
-fn a_wrong_key_is_explained_without_its_text() {
+fn a_malformed_api_key_is_explained_without_revealing_it() {
     for (text, cause) in [
         ("\n", "empty"),
         ("secret", "begin"),
@@ -117,7 +117,7 @@ async fn a_rate_limited_call_pauses_and_stays_at_its_node() {
 }
 
 #[tokio::test]
-async fn a_pause_beyond_the_deadline_is_a_refusal_unless_the_outcome_is_unknown() {
+async fn a_retry_after_beyond_the_deadline_is_a_refusal_unless_the_outcome_is_unknown() {
     let fake = Fake::replying([rate_limited(60_000)]).await;
     let error = client(&[&fake]).cluster().await.unwrap_err();
     assert!(matches!(error, CallError::Refused(refusal) if refusal.status == 429));

@@ -8,7 +8,7 @@ use crate::fake::{Fake, grant, problem, released};
 use crate::{LONG, SHORT, client, request};
 
 #[tokio::test]
-async fn a_grant_that_arrives_after_its_lease_is_lost_and_released() {
+async fn a_grant_that_arrives_after_its_ttl_is_reported_lost_and_released() {
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "acquire" => grant(seen, 7).later(SHORT * 2),
         _ => released(7),
@@ -20,7 +20,7 @@ async fn a_grant_that_arrives_after_its_lease_is_lost_and_released() {
 }
 
 #[tokio::test]
-async fn a_token_of_the_callers_own_is_never_replaced() {
+async fn a_token_supplied_by_the_caller_is_never_replaced() {
     let fake = Fake::start(|_| problem(409, "lease_expired")).await;
     let acquire =
         holdfast_client::Acquire { token: Some(holdfast_client::fresh_token()), ..Default::default() };

@@ -22,7 +22,7 @@ async fn a_call_fails_over_to_the_next_endpoint_and_stays_there() {
 }
 
 #[tokio::test]
-async fn a_frozen_node_holds_a_call_up_for_about_a_second() {
+async fn a_frozen_node_delays_a_call_by_about_a_second() {
     let frozen = Fake::start(|_| Reply::Hang).await;
     let fake = agreeing(crate::LONG).await;
     let began = Instant::now();
@@ -31,7 +31,7 @@ async fn a_frozen_node_holds_a_call_up_for_about_a_second() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_answers_garbage_causes_a_failover() {
+async fn an_endpoint_that_responds_with_garbage_causes_a_failover() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let garbage_url = format!("http://{}", listener.local_addr().unwrap());
     let garbage = tokio::spawn(async move {
@@ -48,7 +48,7 @@ async fn an_endpoint_that_answers_garbage_causes_a_failover() {
 }
 
 #[tokio::test]
-async fn a_web_site_in_place_of_a_node_is_named_instead_of_asked_for_ever() {
+async fn an_endpoint_that_serves_a_web_page_fails_with_its_url_instead_of_retrying_forever() {
     let site = Fake::start(|_| Reply::Body(200, "<html>Welcome</html>".into())).await;
     let began = Instant::now();
     let error = client(&[&site]).get("db", Consistency::Linearizable).await.unwrap_err();
@@ -68,7 +68,7 @@ async fn a_call_to_an_unreachable_cluster_times_out_without_effect() {
 }
 
 #[tokio::test]
-async fn an_unanswered_call_names_each_endpoint_and_its_outcome_once() {
+async fn a_call_that_times_out_reports_each_endpoint_and_its_outcome_once() {
     let detail = "no leader is elected. Nothing was done; it is safe to repeat.";
     let problem = format!(r#"{{"code":"no_leader","detail":"{detail}"}}"#);
     let leaderless = Fake::start(move |_| Reply::Body(503, problem.clone())).await;
@@ -92,7 +92,7 @@ async fn an_acquire_that_does_not_wait_takes_no_longer_than_its_timeout() {
 }
 
 #[tokio::test]
-async fn a_request_that_may_have_arrived_may_have_happened() {
+async fn a_connection_closed_after_the_request_was_sent_gives_an_unknown_outcome() {
     let fake = Fake::start(|_| Reply::HangUp).await;
     let client =
         Client::builder().endpoints([fake.url()]).timeout(Duration::from_millis(300)).build().unwrap();
@@ -153,7 +153,7 @@ async fn a_name_outside_the_limits_is_refused_before_anything_is_sent() {
 }
 
 #[tokio::test]
-async fn an_answer_is_kept_as_the_service_sent_it() {
+async fn a_response_keeps_the_json_that_the_service_sent() {
     let json =
         r#"{ "name":"db", "state":"free","holders":[],"queue":[],"queue_length":0,"seq":3,"new":1.50 }"#;
     let fake = Fake::start(move |_| Reply::Body(200, json.into())).await;

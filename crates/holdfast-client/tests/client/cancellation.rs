@@ -66,7 +66,7 @@ async fn a_release_that_overtakes_its_acquire_is_sent_again() {
 }
 
 #[tokio::test]
-async fn an_unanswered_acquire_in_a_session_is_released_even_if_the_first_release_fails() {
+async fn an_acquire_without_a_response_in_a_session_is_released_even_if_the_first_release_fails() {
     let fake = withholding_grants(vec![Reply::Body(200, "not JSON".into())]).await;
     let client = Client::builder().endpoints([fake.url()]).timeout(SHORT * 3).build().unwrap();
     let session = client.session().open().await.unwrap();

@@ -14,7 +14,7 @@ fn secured(fake: &Fake, pki: &Pki) -> Client {
 }
 
 #[tokio::test]
-async fn the_client_accepts_and_refuses_the_shared_certificate_folders() {
+async fn the_client_accepts_or_rejects_each_shared_certificate_directory_as_expected() {
     check_all(async |case| {
         let certificates = Certificates::open(&case.certs).map_err(|error| error.to_string())?;
         let client = Client::builder().endpoints([&case.endpoint]).certificates(certificates);
@@ -29,7 +29,7 @@ async fn the_client_accepts_and_refuses_the_shared_certificate_folders() {
 }
 
 #[tokio::test]
-async fn a_holder_leaves_its_open_connection_for_a_renewed_certificate() {
+async fn a_holder_reconnects_to_use_a_renewed_certificate() {
     let pki = Pki::new();
     let fake = Fake::start_tls(&pki, |seen| agree(seen, 3_000)).await;
     let _guard = hold(&secured(&fake, &pki), Duration::from_secs(3)).await;
@@ -40,7 +40,7 @@ async fn a_holder_leaves_its_open_connection_for_a_renewed_certificate() {
 }
 
 #[tokio::test]
-async fn a_waiter_repeats_its_request_with_a_renewed_certificate() {
+async fn a_waiter_retries_its_request_with_a_renewed_certificate() {
     let pki = Pki::new();
     let fake =
         Fake::start_tls(&pki, |seen| if seen.action == "acquire" { Reply::Hang } else { agree(seen, 0) })

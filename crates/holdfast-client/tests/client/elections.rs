@@ -20,7 +20,7 @@ async fn answering(action: &'static str, reply: Reply) -> Fake {
 }
 
 #[tokio::test]
-async fn a_campaign_waits_says_its_value_and_keeps_the_lead() {
+async fn a_campaign_waits_sends_its_value_and_renews_its_leadership() {
     let fake = agreeing(Duration::from_millis(900)).await;
     let mut lead = leads(&fake, Duration::from_millis(900)).await;
     let asked = &fake.seen("campaign")[0];
@@ -43,7 +43,7 @@ async fn a_campaign_without_a_wait_fails_while_there_is_a_leader() {
 }
 
 #[tokio::test]
-async fn a_campaign_that_is_stopped_gives_its_place_back() {
+async fn a_stopped_campaign_releases_its_place_in_the_queue() {
     let fake = answering("campaign", Reply::Hang).await;
     let election = client(&[&fake]).election("db");
     let stopped = election.campaign_until(Value::Null, fake.until_seen("campaign", 1)).await;
@@ -52,7 +52,7 @@ async fn a_campaign_that_is_stopped_gives_its_place_back() {
 }
 
 #[tokio::test]
-async fn a_proclamation_is_repeated_until_it_is_answered() {
+async fn a_proclamation_with_an_unknown_outcome_is_retried_at_the_next_endpoint() {
     let first = answering("proclaim", problem(504, "unknown_outcome")).await;
     let second = agreeing(LONG).await;
     let client = client(&[&first, &second]);
@@ -66,7 +66,7 @@ async fn a_proclamation_is_repeated_until_it_is_answered() {
 }
 
 #[tokio::test]
-async fn a_proclamation_that_finds_the_lead_over_loses_it() {
+async fn a_proclamation_rejected_as_expired_marks_the_leadership_lost() {
     let fake = answering("proclaim", problem(409, "lease_expired")).await;
     let lead = leads(&fake, LONG).await;
     assert!(lead.proclaim(&json!(1)).await.unwrap_err().is_refused_with(ErrorCode::LeaseExpired));
@@ -75,7 +75,7 @@ async fn a_proclamation_that_finds_the_lead_over_loses_it() {
 
 /// A concurrent renewal could see the hand-over first and report a loss.
 #[tokio::test]
-async fn renewals_rest_while_a_hand_over_is_under_way() {
+async fn renewals_pause_during_a_hand_over() {
     let ttl = Duration::from_millis(1_500);
     let fake = agreeing(ttl).await;
     let mut lead = leads(&fake, ttl).await;
@@ -90,7 +90,7 @@ async fn renewals_rest_while_a_hand_over_is_under_way() {
 }
 
 #[tokio::test]
-async fn an_unanswered_hand_over_ends_when_the_lead_is_lost() {
+async fn a_hand_over_without_a_response_fails_when_the_lease_runs_out() {
     let ttl = Duration::from_secs(1);
     let fake = answering("hand-over", Reply::Hang).await;
     let mut lead = leads(&fake, ttl).await;
@@ -104,7 +104,7 @@ fn look(leader: &Value) -> Reply {
 }
 
 #[tokio::test]
-async fn an_observer_tells_each_change_of_leader_and_value_once() {
+async fn an_observer_reports_each_change_of_leader_or_value_once() {
     let leader = |fence: u64, value: u64, left: u64| {
         look(&json!({"owner": "a", "fence": fence, "value": value, "expires_in_ms": left}))
     };
@@ -130,7 +130,7 @@ async fn an_observer_tells_each_change_of_leader_and_value_once() {
 }
 
 #[tokio::test]
-async fn an_observer_goes_on_after_an_error() {
+async fn an_observer_continues_after_an_error() {
     let fake = Fake::replying([problem(400, "invalid_argument"), look(&Value::Null)]).await;
     let mut observer = client(&[&fake]).election("db").observe();
     assert!(observer.next().await.unwrap_err().is_refused_with(ErrorCode::InvalidArgument));

@@ -23,7 +23,7 @@ async fn a_guard_renews_every_third_of_its_ttl_one_renewal_at_a_time() {
 }
 
 #[tokio::test]
-async fn a_node_that_dies_under_a_holder_is_not_noticed_by_it() {
+async fn a_holder_keeps_its_lock_when_its_node_dies() {
     let ttl = Duration::from_secs(3);
     let dying = agreeing(ttl).await;
     let other = agreeing(ttl).await;
@@ -109,7 +109,7 @@ async fn tasks_left() -> usize {
 }
 
 #[tokio::test]
-async fn a_thousand_locks_one_after_the_other_take_a_handful_of_connections() {
+async fn a_thousand_locks_in_sequence_use_at_most_four_connections_at_a_time() {
     let fake = agreeing(LONG).await;
     let client = client(&[&fake]);
     for _ in 0..1_000 {

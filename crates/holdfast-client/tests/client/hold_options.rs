@@ -22,7 +22,7 @@ fn bounded(seen: &Seen, since: Instant, max: Duration) -> Reply {
 }
 
 #[tokio::test]
-async fn the_terms_are_sent_with_the_acquire() {
+async fn hold_options_are_sent_with_the_acquire() {
     let fake = crate::agreeing(LONG).await;
     let second = Duration::from_secs(1);
     let lock = request(&client(&[&fake]), LONG).delay(second).min_hold(2 * second).max_hold(3 * second);
@@ -34,7 +34,7 @@ async fn the_terms_are_sent_with_the_acquire() {
 }
 
 #[tokio::test]
-async fn a_plain_acquire_and_its_release_say_nothing_of_terms() {
+async fn a_plain_acquire_and_its_release_send_no_hold_options() {
     let fake = crate::agreeing(LONG).await;
     request(&client(&[&fake]), LONG).acquire().await.unwrap().release().await.unwrap();
     let acquire = &fake.seen("acquire")[0].body;
@@ -45,7 +45,7 @@ async fn a_plain_acquire_and_its_release_say_nothing_of_terms() {
 }
 
 #[tokio::test]
-async fn that_it_is_done_already_is_an_error_of_its_own() {
+async fn already_done_is_a_distinct_error_and_is_not_retried() {
     let problem = json!({
         "code": "already_done", "detail": "It was.", "owner": "nightly", "fence": 4, "next_in_ms": 60_000,
         "done_ms_ago": 1_500,
@@ -63,7 +63,7 @@ async fn that_it_is_done_already_is_an_error_of_its_own() {
 }
 
 #[tokio::test]
-async fn a_lock_in_a_delay_says_how_long_it_is_kept() {
+async fn a_busy_error_reports_the_remaining_lock_delay() {
     let problem = json!({"code": "held", "detail": "It is.", "queue_length": 2, "delay_ms": 3_000});
     let fake = Fake::start(move |_| Reply::Body(409, problem.to_string())).await;
     let error = request(&client(&[&fake]), LONG).acquire().await.unwrap_err();
@@ -73,7 +73,7 @@ async fn a_lock_in_a_delay_says_how_long_it_is_kept() {
 }
 
 #[tokio::test]
-async fn a_longest_hold_below_the_ttl_cuts_the_first_lease() {
+async fn a_maximum_hold_below_the_ttl_shortens_the_first_lease() {
     let (since, max) = (Instant::now(), SHORT);
     let fake = Fake::start(move |seen| bounded(seen, since, max)).await;
     let mut guard = request(&client(&[&fake]), LONG).max_hold(max).acquire().await.unwrap();
@@ -85,7 +85,7 @@ async fn a_longest_hold_below_the_ttl_cuts_the_first_lease() {
 }
 
 #[tokio::test]
-async fn a_session_keeps_a_guard_no_longer_than_its_longest_hold() {
+async fn a_session_does_not_keep_a_guard_beyond_its_maximum_hold() {
     let (since, max) = (Instant::now(), SHORT * 2);
     let fake = Fake::start(move |seen| match seen.path.starts_with("/v1/sessions") {
         true => {
@@ -105,7 +105,7 @@ async fn a_session_keeps_a_guard_no_longer_than_its_longest_hold() {
 }
 
 #[tokio::test]
-async fn many_locks_take_no_hold_options() {
+async fn a_multi_lock_acquire_rejects_hold_options() {
     let fake = crate::agreeing(LONG).await;
     let error = client(&[&fake]).lock_many(["a", "b"]).delay(LONG).acquire().await.unwrap_err();
     assert!(matches!(&error, AcquireError::Refused(refusal) if refusal.status == 400), "{error}");

@@ -41,7 +41,7 @@ async fn any_failure_of_renewals_reports_the_loss_before_the_lease_ends() {
 }
 
 #[tokio::test]
-async fn the_loss_is_reported_in_time_when_no_node_answers() {
+async fn the_loss_is_reported_in_time_when_no_node_responds() {
     let fake = agreeing(SHORT).await;
     let client = client(&[&fake]);
     let guard = hold(&client, SHORT).await;
@@ -53,7 +53,7 @@ async fn the_loss_is_reported_in_time_when_no_node_answers() {
 }
 
 #[tokio::test]
-async fn a_loss_is_told_once_and_never_taken_back() {
+async fn a_loss_is_reported_once_and_is_final() {
     let fake = Fake::start(|seen| if seen.action == "renew" { Reply::Hang } else { agree(seen, 400) }).await;
     let client = client(&[&fake]);
     let mut guard = hold(&client, SHORT).await;

@@ -10,7 +10,7 @@ use crate::fake::{Fake, Reply, agree, problem};
 use crate::{LONG, SHORT, agreeing, client};
 
 #[tokio::test]
-async fn one_guard_acquires_renews_and_releases_all_of_them() {
+async fn one_guard_acquires_renews_and_releases_all_its_locks() {
     let ttl = Duration::from_millis(900);
     let fake = agreeing(ttl).await;
     let request = client(&[&fake]).lock_many(["a", "b"]).ttl(ttl).owner("tester");
@@ -49,7 +49,7 @@ async fn losing_one_of_many_locks_loses_the_guard_and_releases_the_rest() {
 }
 
 #[tokio::test]
-async fn an_attempt_that_is_stopped_gives_back_all_of_them() {
+async fn a_stopped_multi_lock_acquire_releases_its_token() {
     let fake = Fake::start(|seen| match seen.path.as_str() {
         "/v1/acquire" => Reply::Hang,
         _ => agree(seen, 6_000),
@@ -81,7 +81,7 @@ async fn invalid_arguments_are_refused_before_a_request_is_sent() {
 }
 
 #[tokio::test]
-async fn a_grant_of_another_token_or_of_nothing_is_not_taken_for_one() {
+async fn a_grant_with_another_token_or_no_locks_is_a_protocol_error() {
     for body in [
         json!({"token": "somebody-elses-token", "ttl_ms": 1, "expires_in_ms": 1, "grants": [{"name": "a", "fence": 1}]}),
         json!({"token": "a-token-of-ours-00", "ttl_ms": 1, "expires_in_ms": 1, "grants": []}),

@@ -20,7 +20,7 @@ const TTL: Duration = Duration::from_secs(30);
 type Outcome = Result<(), Box<dyn Error + Send + Sync>>;
 
 #[tokio::test]
-async fn a_program_of_the_first_release_still_works() -> Outcome {
+async fn code_written_for_the_first_release_still_works() -> Outcome {
     let fake = crate::agreeing(TTL).await;
     let builder: ClientBuilder =
         Client::builder().endpoints([fake.url()]).timeout(TTL).clock(Clock::system());
@@ -54,7 +54,7 @@ async fn a_program_of_the_first_release_still_works() -> Outcome {
 }
 
 #[test]
-fn its_use_of_the_wire_types_still_works() -> Outcome {
+fn code_that_uses_the_wire_types_of_the_first_release_still_works() -> Outcome {
     let problem = api::Problem::new(ErrorCode::NoLeader, "try again");
     assert!(problem.code.had_no_effect() && problem.code.is_worth_repeating());
     let expected = json!({

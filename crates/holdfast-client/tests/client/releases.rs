@@ -8,7 +8,7 @@ use crate::fake::{Fake, Reply, agree, problem};
 use crate::{LONG, SHORT, client, hold};
 
 #[tokio::test]
-async fn a_release_after_the_lease_is_over_takes_one_request_and_says_so() {
+async fn a_release_after_the_lease_expired_sends_one_request_and_reports_the_loss() {
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "renew" => Reply::Hang,
         "release" => problem(409, "lease_expired"),
@@ -24,7 +24,7 @@ async fn a_release_after_the_lease_is_over_takes_one_request_and_says_so() {
 }
 
 #[tokio::test]
-async fn a_failed_release_stops_the_renewals_and_can_be_repeated() {
+async fn a_failed_release_stops_the_renewals_and_can_be_retried() {
     let ttl = Duration::from_secs(2);
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "release" => problem(503, "no_leader"),
@@ -60,7 +60,7 @@ async fn a_cancelled_release_keeps_the_token_and_the_deadline() {
 }
 
 #[tokio::test]
-async fn releasing_twice_asks_once() {
+async fn releasing_twice_sends_one_request() {
     let fake = Fake::start(|seen| agree(seen, 6_000)).await;
     let mut guard = hold(&client(&[&fake]), LONG).await;
     guard.release().await.unwrap();

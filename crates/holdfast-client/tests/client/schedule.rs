@@ -113,7 +113,7 @@ fn each_interval_has_one_run_despite_jitter_on_many_machines() {
 
 /// Shows why the tolerance is needed.
 #[test]
-fn a_period_as_long_as_the_interval_loses_runs() {
+fn a_period_as_long_as_the_interval_skips_runs() {
     for ask in [once as Ask, min_hold] {
         let runs = runs(DAY, SECOND, 1, 1, ask(DAY));
         assert!(runs.contains(&0), "{runs:?}");
@@ -121,7 +121,7 @@ fn a_period_as_long_as_the_interval_loses_runs() {
 }
 
 #[test]
-fn daylight_saving_time_and_short_months_take_no_run() {
+fn daylight_saving_time_and_short_months_skip_no_run() {
     let mut days = Service::default();
     assert!([0, DAY, 2 * DAY - HOUR, 3 * DAY - HOUR].iter().all(|at| days.runs(*at, once(period_ms(DAY)))));
     let mut months = Service::default();
@@ -130,7 +130,7 @@ fn daylight_saving_time_and_short_months_take_no_run() {
 }
 
 #[test]
-fn a_second_start_within_the_interval_is_no_tick_of_the_next_one() {
+fn a_second_start_within_the_same_interval_does_not_run() {
     for (interval_ms, again_ms) in [(5 * SECOND, 3 * SECOND), (HOUR, 50 * 60 * SECOND), (DAY, 21 * HOUR)] {
         let mut service = Service::default();
         let terms = once(period_ms(interval_ms));

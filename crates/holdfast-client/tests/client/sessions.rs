@@ -68,7 +68,7 @@ async fn a_dropped_session_is_ended() {
 }
 
 #[tokio::test]
-async fn an_end_that_is_not_confirmed_may_be_asked_for_again() {
+async fn ending_a_session_can_be_retried_after_a_failure() {
     let fake = keeping(LONG).await;
     let client = Client::builder().endpoints([fake.url()]).timeout(SHORT).build().unwrap();
     let mut session = open(&client, LONG).await;
@@ -95,7 +95,7 @@ async fn an_acquire_in_an_ended_session_fails_and_marks_the_session_lost() {
 }
 
 #[tokio::test]
-async fn a_grant_that_comes_when_the_session_is_lost_is_given_back() {
+async fn a_grant_that_arrives_after_the_session_is_lost_is_released() {
     let fake = keeping(SHORT).await;
     let client = client(&[&fake]);
     let session = open(&client, SHORT).await;
@@ -111,7 +111,7 @@ async fn a_grant_that_comes_when_the_session_is_lost_is_given_back() {
 }
 
 #[tokio::test]
-async fn only_the_session_renews_its_lead_also_after_a_failed_hand_over() {
+async fn leadership_in_a_session_is_renewed_only_by_the_session_even_after_a_failed_hand_over() {
     let ttl = Duration::from_secs(2);
     let fake = Fake::start(move |seen| match seen.action.as_str() {
         "hand-over" => problem(409, "no_such_candidate"),
@@ -136,7 +136,7 @@ async fn only_the_session_renews_its_lead_also_after_a_failed_hand_over() {
 }
 
 #[tokio::test]
-async fn many_locks_at_once_are_kept_by_no_session() {
+async fn a_multi_lock_acquire_rejects_a_session() {
     let fake = keeping(LONG).await;
     let client = client(&[&fake]);
     let session = open(&client, LONG).await;

@@ -51,7 +51,7 @@ async fn a_waiter_leaves_a_node_that_freezes_and_keeps_its_token() {
 }
 
 #[tokio::test]
-async fn of_two_requests_of_one_attempt_only_the_newer_ones_answer_counts() {
+async fn a_resent_acquire_ignores_the_response_to_the_older_request() {
     let frozen = Fake::start(|seen| match seen.action.as_str() {
         "acquire" => grant(seen, 7).later(Duration::from_millis(4_500)),
         _ => Reply::Hang,
@@ -70,7 +70,7 @@ async fn of_two_requests_of_one_attempt_only_the_newer_ones_answer_counts() {
 }
 
 #[tokio::test]
-async fn an_endless_wait_for_a_cluster_that_is_not_there_comes_to_an_end() {
+async fn an_unlimited_wait_fails_when_the_cluster_is_unreachable() {
     let gone = Fake::start(|_| Reply::Hang).await.url();
     let client = Client::builder().endpoints([gone]).timeout(Duration::from_millis(300)).build().unwrap();
     let error = request(&client, LONG).wait_forever().acquire().await.unwrap_err();
@@ -98,7 +98,7 @@ async fn a_long_poll_repeats_with_the_same_token_and_closes_the_old_request() {
 }
 
 #[tokio::test]
-async fn the_clients_deadline_holds_against_any_answer_of_the_nodes() {
+async fn every_call_meets_its_deadline_when_all_nodes_hang() {
     const LIMIT: Duration = Duration::from_secs(1);
     let frozen = [Fake::start(|_| Reply::Hang).await, Fake::start(|_| Reply::Hang).await];
     let client = Client::builder().endpoints(frozen.iter().map(Fake::url)).timeout(LIMIT).build().unwrap();
@@ -133,7 +133,7 @@ fn held(seq: u64) -> Reply {
 }
 
 #[tokio::test]
-async fn a_wait_for_the_lock_that_the_program_runs_under_is_a_deadlock() {
+async fn waiting_for_a_lock_that_the_parent_process_holds_is_a_deadlock() {
     let fake = Fake::start(|seen| if seen.action == "acquire" { Reply::Hang } else { held(4) }).await;
     let under = |fence| {
         let above = [Fenced { name: "db".into(), fence }];
@@ -148,7 +148,7 @@ async fn a_wait_for_the_lock_that_the_program_runs_under_is_a_deadlock() {
 }
 
 #[tokio::test]
-async fn a_long_look_is_asked_again_for_the_same_event() {
+async fn a_long_poll_is_resent_until_the_lock_itself_changes() {
     let mut looks = 0;
     let fake = Fake::start(move |_| {
         looks += 1;

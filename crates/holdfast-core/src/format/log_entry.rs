@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_of_a_later_version_is_named_and_not_taken_for_damage() {
+    fn a_command_of_a_later_version_is_reported_as_unknown_and_not_as_corruption() {
         let mut bytes = BatchEncoder::new(ClusterTime(1)).finish();
         bytes.extend(postcard::to_stdvec(&(LAST_KIND + 1, "whatever it says")).unwrap());
         assert_eq!(Batch::decode(&bytes), Err(DecodeError::Kind(LAST_KIND + 1)));

@@ -291,7 +291,7 @@ mod tests {
 
     /// With its reference count and the allocator's 8 bytes, a lock with one holder takes 128 bytes.
     #[test]
-    fn nearly_every_lock_takes_112_bytes_beside_its_texts() {
+    fn a_typical_lock_uses_112_bytes_excluding_its_strings() {
         assert_eq!((size_of::<Hold>(), size_of::<Lock>()), (104, 112));
     }
 }

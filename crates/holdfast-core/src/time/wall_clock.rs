@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_moment_uses_the_last_wall_clock_record_before_it() {
+    fn a_cluster_time_is_converted_with_the_last_wall_clock_sample_before_it() {
         let mut clock = WallClock::default();
         assert_eq!(clock.at(ClusterTime(5)), None);
         clock.record(ClusterTime(1_000), 50_000);
@@ -49,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_notes_are_kept() {
+    fn only_the_latest_wall_clock_samples_are_kept() {
         let mut clock = WallClock::default();
         (0..100).for_each(|n| clock.record(ClusterTime(n), n * 10_000));
         assert_eq!(clock.0.len(), SAMPLES_MAX);

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_binary_encoding_can_name_a_caller() {
+    fn only_the_binary_encoding_of_an_owner_can_carry_a_caller() {
         let binary = |text: &str| postcard::from_bytes::<Owner>(&postcard::to_stdvec(text).unwrap());
         let text = "job\u{1f}billing\u{1f}";
         let owner = binary(text).unwrap();

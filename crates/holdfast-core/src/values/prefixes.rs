@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_empty_texts_and_too_many_prefixes_are_refused() {
+    fn contradictory_empty_or_too_many_prefixes_are_rejected() {
         let prefix = |text: &str| Prefix::parse(text).unwrap();
         let both = [(prefix("a/"), Ownership::Own), (prefix("a/*"), Ownership::Foreign)];
         assert_eq!(Prefixes::new(both), Err(PrefixesError::Contradiction(prefix("a/"))));

@@ -190,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_takes_slashes_percent_signs_spaces_and_dots_as_they_are() {
+    fn a_name_may_contain_slashes_percent_signs_spaces_and_dots() {
         for text in ["/a", "a//b", "a%2Fb", "..", "a b", "ß", "a+b@c:d?e#f", &"x".repeat(512)] {
             assert_eq!(LockName::new(text).unwrap().as_str(), text);
         }

@@ -30,7 +30,7 @@ fn billing_at_its_limits() -> Story {
 }
 
 #[test]
-fn the_access_text_changes_by_compare_and_set_and_a_repeat_succeeds() {
+fn the_access_policy_changes_by_compare_and_set_and_a_retry_succeeds() {
     let mut story = Story::at_version_2();
     for _ in 0..2 {
         assert_eq!(story.leader_does(0, set_access(0, "one")), Ok(Answer::Done));
@@ -58,7 +58,7 @@ fn holders_waiters_sessions_and_events_name_their_caller() {
 }
 
 #[test]
-fn a_full_quota_refuses_until_something_ends() {
+fn a_full_quota_rejects_requests_until_usage_drops() {
     let mut story = billing_at_its_limits();
     let full = |which, used| Err(Rejection::QuotaFull { which, limit: 1, used });
     assert_eq!(story.does(0, &acquire(CAROL, "free")), full(QuotaKind::Holds, 1));
@@ -71,7 +71,7 @@ fn a_full_quota_refuses_until_something_ends() {
 }
 
 #[test]
-fn a_repeat_needs_no_quota_and_keeps_the_first_caller() {
+fn a_retry_needs_no_quota_and_keeps_the_original_caller() {
     let mut story = billing_at_its_limits();
     for caller in [Some(billing(0)), None] {
         story.caller = caller;
@@ -95,7 +95,7 @@ fn neither_the_queue_nor_a_hand_over_takes_a_caller_past_its_quota_of_holds() {
 }
 
 #[test]
-fn a_reseeded_cluster_keeps_the_access_text_and_the_usage() {
+fn a_reseeded_cluster_keeps_the_access_policy_and_the_usage() {
     let mut story = billing_at_its_limits();
     story.leader_does(0, set_access(0, "one")).unwrap();
     let mut table = story.table.clone();
@@ -112,7 +112,7 @@ fn a_reseeded_cluster_keeps_the_access_text_and_the_usage() {
 }
 
 #[test]
-fn a_caller_inside_a_caller_is_not_decoded() {
+fn a_nested_as_caller_operation_does_not_decode() {
     let wrap = |op| Op::AsCaller { caller: billing(1), op: Box::new(op) };
     assert_eq!(EncodedOp::new(&wrap(wrap(open_session(BOB, 100)))).decode(), Err(DecodeError::Malformed));
 }

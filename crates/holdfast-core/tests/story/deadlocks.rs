@@ -92,7 +92,7 @@ fn a_cycle_that_leads_past_a_waiting_writer_is_found() {
 }
 
 #[test]
-fn permits_that_others_will_give_back_make_no_cycle() {
+fn waiting_for_permits_that_another_holder_can_release_is_not_a_deadlock() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     story.grants(0, acquire(BOB, "pool").permits(1, 2));
@@ -132,7 +132,7 @@ fn opposite_waits_without_holds_are_no_deadlock() {
 
 /// A reader may queue behind a writer even if another reader with the same owner holds the lock.
 #[test]
-fn a_party_may_wait_for_more_of_a_lock_that_it_holds() {
+fn a_holder_may_queue_again_for_a_lock_that_it_holds() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a").shared());
     story.queues(0, acquire(BOB, "a").wait_ms(WAIT_MS));
@@ -149,7 +149,7 @@ fn an_anonymous_waiter_for_many_can_be_in_a_cycle() {
 }
 
 #[test]
-fn a_wait_whose_client_has_gone_closes_no_cycle() {
+fn an_absent_waiter_does_not_complete_a_deadlock_cycle() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a").ttl_ms(600_000));
     story.grants(0, acquire(BOB, "b").ttl_ms(600_000));
@@ -160,7 +160,7 @@ fn a_wait_whose_client_has_gone_closes_no_cycle() {
 }
 
 #[test]
-fn a_second_attempt_with_the_holders_label_may_wait_behind_another() {
+fn a_second_attempt_with_the_holders_owner_may_queue_behind_another_waiter() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     story.queues(0, acquire(BOB, "a").wait_ms(WAIT_MS));

@@ -37,7 +37,7 @@ fn a_proclaimed_value_causes_one_event() {
 }
 
 #[test]
-fn a_campaign_may_be_repeated_with_its_first_or_current_value() {
+fn a_campaign_may_be_retried_with_its_first_or_current_value() {
     let mut story = Story::default();
     story.grants(0, campaign(ALICE).metadata("1"));
     story.grants(1, proclaim(ALICE, "job", "2"));
@@ -59,7 +59,7 @@ fn a_waiting_campaign_keeps_its_value() {
 }
 
 #[test]
-fn only_the_token_that_leads_proclaims_and_hands_over() {
+fn only_the_leaders_token_can_proclaim_or_hand_over() {
     let mut story = alice_leads();
     for action in [proclaim(ALICE, "job", "1"), hand_over(ALICE, "job", "bob")] {
         assert_eq!(story.refuses(1, action.token("another")), Rejection::NotHolder);
@@ -85,7 +85,7 @@ fn a_hand_over_skips_earlier_waiters_and_keeps_their_places() {
 }
 
 #[test]
-fn the_first_of_several_attempts_of_the_named_owner_leads() {
+fn a_hand_over_picks_the_first_attempt_of_the_target_owner() {
     let mut story = alice_leads();
     story.queues(1, campaign(CAROL).token("carol again"));
     story.releases(2, hand_over(ALICE, "job", "carol"));
@@ -94,7 +94,7 @@ fn the_first_of_several_attempts_of_the_named_owner_leads() {
 }
 
 #[test]
-fn a_repeated_hand_over_succeeds_and_other_calls_get_handed_over() {
+fn a_retried_hand_over_succeeds_and_other_calls_fail_with_handed_over() {
     let mut story = alice_leads();
     let fence = story.releases(1, hand_over(ALICE, "job", "carol"));
     let seq = story.table.seq();
@@ -109,7 +109,7 @@ fn a_repeated_hand_over_succeeds_and_other_calls_get_handed_over() {
 }
 
 #[test]
-fn without_a_candidate_of_that_name_the_leader_goes_on_leading() {
+fn a_hand_over_to_an_unknown_candidate_fails_and_keeps_the_leader() {
     let mut story = alice_leads();
     for to in ["nobody", "alice", "Bob"] {
         assert_eq!(story.refuses(1, hand_over(ALICE, "job", to)), Rejection::NoSuchCandidate);
@@ -119,7 +119,7 @@ fn without_a_candidate_of_that_name_the_leader_goes_on_leading() {
 }
 
 #[test]
-fn a_candidate_whose_wait_is_over_that_moment_is_none() {
+fn a_hand_over_fails_if_the_candidates_wait_expires_at_the_same_instant() {
     for (at_ms, leads) in [(59_999, "bob"), (60_000, "alice")] {
         let mut story = alice_leads();
         drop(story.does(at_ms, &hand_over(ALICE, "job", "bob")));
@@ -130,7 +130,7 @@ fn a_candidate_whose_wait_is_over_that_moment_is_none() {
 }
 
 #[test]
-fn a_candidate_that_has_hung_up_or_whose_node_is_dead_is_none() {
+fn a_hand_over_to_a_disconnected_or_absent_candidate_is_rejected() {
     let mut story = alice_leads();
     story.abandons(10, abandon(CAROL, "job"));
     assert_eq!(story.refuses(11, hand_over(ALICE, "job", "carol")), Rejection::NoSuchCandidate);
@@ -160,7 +160,7 @@ fn an_unclaimed_hand_over_goes_to_the_first_waiter() {
 
 /// A hand-over proves that the client knows of its grant, even an unclaimed one.
 #[test]
-fn a_leader_that_has_just_been_granted_may_hand_over_at_once() {
+fn a_new_leader_may_hand_over_immediately() {
     let mut story = alice_leads();
     story.releases(1, hand_over(ALICE, "job", "carol"));
     let fence = story.so_far().grant_to(CAROL).fence;
@@ -183,7 +183,7 @@ fn in_one_entry_a_hand_over_and_a_resignation_leave_one_leader() {
 }
 
 #[test]
-fn readers_and_holders_of_permits_have_no_lead_to_hand_over() {
+fn a_hand_over_from_or_to_a_shared_attempt_is_rejected() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "job").shared());
     story.queues(0, campaign(BOB));

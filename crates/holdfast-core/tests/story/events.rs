@@ -77,7 +77,7 @@ fn an_unclaimed_grant_emits_no_second_queued_event() {
 }
 
 #[test]
-fn renewals_repeats_and_refusals_are_no_events() {
+fn renewals_retries_and_rejections_emit_no_events() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(9_000));
@@ -92,7 +92,7 @@ fn renewals_repeats_and_refusals_are_no_events() {
 
 /// A node uses the origin to decide whether exactly one of its calls delivers the grant.
 #[test]
-fn a_grant_names_the_attempt_and_its_call_if_there_is_only_one() {
+fn a_grant_event_identifies_the_attempt_and_its_call_if_there_is_only_one() {
     for calls in [1, 2] {
         let mut story = Story::default();
         story.grants(0, acquire(ALICE, "db"));

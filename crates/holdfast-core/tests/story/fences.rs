@@ -37,7 +37,7 @@ fn fences_increase_by_one_across_all_locks() {
 }
 
 #[test]
-fn reading_changes_no_number() {
+fn reads_change_neither_the_fence_counter_nor_the_digest() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     let digest = story.table.digest();

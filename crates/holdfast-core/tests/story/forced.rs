@@ -22,7 +22,7 @@ fn force_leave(story: &mut Story, at_ms: u64, lock: &str, owner: &str) -> Outcom
 }
 
 #[test]
-fn a_hold_that_was_forced_is_over_for_its_owner_and_the_next_has_the_lock() {
+fn a_force_release_ends_the_hold_and_grants_the_next_waiter() {
     let mut story = Story::default();
     let old = story.grants(0, acquire(ALICE, "db")).fence;
     story.queues(10, acquire(BOB, "db").wait_ms(9_000));
@@ -37,7 +37,7 @@ fn a_hold_that_was_forced_is_over_for_its_owner_and_the_next_has_the_lock() {
 }
 
 #[test]
-fn only_the_fence_that_was_named_is_ended() {
+fn a_force_release_with_another_fence_is_rejected() {
     let mut story = Story::default();
     let old = story.grants(0, acquire(ALICE, "db")).fence;
     story.releases(10, release(ALICE, "db"));
@@ -89,7 +89,7 @@ fn a_hold_of_a_session_can_be_forced_by_itself() {
 
 /// The holder did not release the lock, so it may still be working.
 #[test]
-fn a_forced_end_brings_the_delay_that_its_holder_had_asked_for() {
+fn a_force_release_starts_the_holders_lock_delay() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db").delay_ms(3_000)).fence;
     story.queues(10, acquire(BOB, "db").wait_ms(60_000));
@@ -108,7 +108,7 @@ fn a_forced_run_does_not_count_as_done() {
 }
 
 #[test]
-fn a_session_is_ended_by_force_only_with_the_attempts_that_the_operator_has_seen() {
+fn force_ending_a_session_fails_if_it_has_attempts_that_the_operator_has_not_seen() {
     let mut story = Story::at_version_3();
     let id = story.keeps(0, open_session(ALICE, 9_000)).id;
     story.grants(0, acquire(ALICE, "a").session(id));

@@ -16,7 +16,7 @@ fn run_as(story: &mut Story, name: &str, run: impl FnOnce(&mut Draft)) -> Outcom
 }
 
 #[test]
-fn a_full_quota_refuses_only_its_own_caller_until_a_key_has_gone() {
+fn a_full_key_quota_rejects_only_its_own_caller_and_is_freed_by_expiry() {
     let mut story = Story::at_version_4();
     run_as(&mut story, "billing", take(key("a"), "1", 100)).unwrap();
     story.table = restored(&story.table);

@@ -28,7 +28,7 @@ fn again(story: &Story, first: &Transaction, value: &str) -> Transaction {
 }
 
 #[test]
-fn of_two_takes_from_the_same_state_only_the_first_has_any_effect() {
+fn of_two_redis_locks_drafted_from_the_same_state_only_the_first_commits() {
     let mut story = Story::at_version_3();
     let first = story.drafts(1, take(key("k"), "a", 1_000));
     let second = story.drafts(2, |draft| {
@@ -52,7 +52,7 @@ fn a_ttl_counts_from_the_commit_and_a_late_renewal_fails() {
 }
 
 #[test]
-fn a_repeated_transaction_is_answered_alike_and_has_no_second_effect() {
+fn a_retried_transaction_gets_the_same_verdict_and_has_no_second_effect() {
     let mut story = Story::at_version_3();
     let won = story.drafts(1, take(key("k"), "a", 100));
     let lost = story.drafts(2, take(key("k"), "b", 100));
@@ -64,7 +64,7 @@ fn a_repeated_transaction_is_answered_alike_and_has_no_second_effect() {
 }
 
 #[test]
-fn a_transaction_that_its_node_no_longer_waits_for_is_refused() {
+fn a_transaction_that_its_node_no_longer_awaits_does_not_commit() {
     for (boot, oldest_awaited) in [(1, 7), (2, 0)] {
         let mut story = Story::at_version_3();
         let late = story.drafts(1, take(key("k"), "a", 100));
@@ -84,7 +84,7 @@ fn with_reservation() -> (Story, Transaction) {
 }
 
 #[test]
-fn a_call_that_has_lost_goes_first_and_the_others_follow_in_order() {
+fn a_call_with_a_reservation_commits_first_and_the_others_follow_in_order() {
     let (mut story, slow) = with_reservation();
     let second = story.drafts(1, update("second"));
     assert!(!story.proposes(1, &second));
@@ -95,7 +95,7 @@ fn a_call_that_has_lost_goes_first_and_the_others_follow_in_order() {
 }
 
 #[test]
-fn a_reservation_ends_when_it_is_given_up_or_its_node_is_silent() {
+fn a_reservation_ends_when_it_is_cancelled_or_times_out() {
     let (mut story, slow) = with_reservation();
     story.leader_does(1, Op::Unreserve(slow.id.call)).unwrap();
     story.commits(1, 1, update("next"));
@@ -123,7 +123,7 @@ fn at_version_3_the_time_does_not_follow_the_wall_clock_after_the_first_transact
 }
 
 #[test]
-fn a_full_key_space_refuses_growth_only() {
+fn a_full_key_space_rejects_only_writes_that_add_bytes() {
     let mut story = Story::at_version_3();
     story.writes(0, 1, "k", set("value"));
     let full = story.table.key_usage().bytes;
@@ -167,7 +167,7 @@ fn removals_of_elements_are_limited_by_their_own_bytes_and_not_by_their_number()
 }
 
 #[test]
-fn an_entry_reports_its_changed_keys_and_messages_and_a_conflict_none() {
+fn an_entry_reports_changed_keys_and_messages_only_for_committed_transactions() {
     let mut story = Story::at_version_3();
     let run = |draft: &mut Draft| {
         take(key("k"), "a", 10)(draft);

@@ -75,7 +75,7 @@ fn a_waiter_for_many_locks_is_not_granted_through_its_other_lock() {
 }
 
 #[test]
-fn a_release_and_a_take_in_one_transaction_do_not_pass_a_waiter() {
+fn deleting_and_recreating_a_redis_lock_in_one_transaction_does_not_overtake_a_waiter() {
     let mut story = taken();
     let unaware = story.drafts(2, |draft| {
         write(draft, "db", Change::Delete).unwrap();
@@ -91,7 +91,7 @@ fn a_release_and_a_take_in_one_transaction_do_not_pass_a_waiter() {
 }
 
 #[test]
-fn an_absent_waiter_does_not_keep_a_key_out_and_waits_for_it_when_it_returns() {
+fn an_absent_waiter_does_not_block_a_redis_lock_and_waits_for_it_on_return() {
     let mut story = taken();
     story.writes(0, 1, "db", Change::Expire(Expiry::AfterMs(3_000)));
     story.queues(0, acquire(ALICE, "db").wait_ms(60_000).through(3));
@@ -103,7 +103,7 @@ fn an_absent_waiter_does_not_keep_a_key_out_and_waits_for_it_when_it_returns() {
 }
 
 #[test]
-fn no_effect_changes_a_hold_or_its_delay() {
+fn no_key_write_changes_a_native_hold_or_its_lock_delay() {
     let mut story = Story::at_version_3();
     let blind = story.drafts(1, |draft| write(draft, "db", set("a")).unwrap());
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000).delay_ms(500));
@@ -123,7 +123,7 @@ fn no_effect_changes_a_hold_or_its_delay() {
 }
 
 #[test]
-fn only_a_key_that_was_looked_for_is_a_take() {
+fn only_a_key_that_is_checked_and_then_created_is_a_redis_lock() {
     let mut story = Story::at_version_3();
     story.commits(0, 1, |draft| {
         let hash = Change::HashSet("thread".into(), "1".into());
@@ -145,7 +145,7 @@ fn only_a_key_that_was_looked_for_is_a_take() {
 }
 
 #[test]
-fn a_take_counts_as_deleted_if_another_connection_ends_it_unread() {
+fn a_redis_lock_counts_as_deleted_if_another_connection_removes_it_without_reading_it() {
     let end = |node, looks, change: Change| {
         let mut story = taken();
         story.commits(0, node, |draft| {
@@ -164,7 +164,7 @@ fn a_take_counts_as_deleted_if_another_connection_ends_it_unread() {
 }
 
 #[test]
-fn takes_and_locks_are_listed_together_in_pages() {
+fn redis_locks_and_native_locks_are_listed_together_in_pages() {
     let mut story = taken();
     story.queues(0, acquire(BOB, "db").wait_ms(5_000));
     story.grants(0, acquire(ALICE, "cache"));
@@ -180,7 +180,7 @@ fn takes_and_locks_are_listed_together_in_pages() {
 }
 
 #[test]
-fn an_operator_ends_a_take_by_its_fence() {
+fn an_operator_force_releases_a_redis_lock_by_its_fence() {
     let mut story = taken();
     story.queues(0, acquire(ALICE, "db").wait_ms(5_000));
     assert!(story.table.is_held_by(&LockName::new("db").unwrap(), Fence(1)));
@@ -194,7 +194,7 @@ fn an_operator_ends_a_take_by_its_fence() {
 }
 
 #[test]
-fn takes_and_holds_share_the_quota_of_their_caller() {
+fn redis_locks_and_native_holds_share_the_quota_of_their_caller() {
     let mut story = Story::at_version_3();
     let quota = Quota { holds: Some(2), ..Quota::default() };
     story.caller = Some(Caller { name: CallerName::new("billing").unwrap(), quota });
@@ -209,7 +209,7 @@ fn takes_and_holds_share_the_quota_of_their_caller() {
 }
 
 #[test]
-fn a_new_cluster_keeps_keys_and_restarts_or_ends_takes() {
+fn a_reseeded_cluster_keeps_keys_and_restarts_or_ends_redis_locks() {
     let reseeded = |holds| {
         let mut story = taken();
         story.writes(900, 1, "counter", Change::SetCounter("7".into()));

@@ -31,7 +31,7 @@ fn the_longest_lease_lasts_a_day() {
 
 /// A frequently renewed lock must not end hours in the future: then a crash of its holder would block it for hours.
 #[test]
-fn fifty_renewals_leave_no_more_time_than_one() {
+fn renewals_reset_the_lease_and_do_not_accumulate() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(10_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -89,7 +89,7 @@ fn a_late_release_leaves_the_next_holder_alone() {
 }
 
 #[test]
-fn a_contenders_own_ttl_says_nothing_about_the_holders_lease() {
+fn a_contenders_ttl_does_not_affect_the_holders_lease() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(30_000));
     for second in 1..25 {
@@ -139,7 +139,7 @@ fn the_remaining_lease_is_between_zero_and_the_ttl() {
 
 /// A new leader whose clock starts low cannot bring any deadline forward or push it back.
 #[test]
-fn an_entry_stamped_in_the_past_moves_nothing() {
+fn an_entry_with_an_old_timestamp_does_not_move_cluster_time_back() {
     let mut story = Story::default();
     story.grants(50_000, acquire(ALICE, "db").ttl_ms(1_000));
     story.leap(3);
@@ -184,7 +184,7 @@ fn a_late_grant_still_lasts_its_whole_ttl() {
 
 /// An entry expires the leases that are due before it applies its commands.
 #[test]
-fn a_release_in_the_entry_that_ends_the_lease_finds_it_over() {
+fn a_release_at_the_lease_deadline_fails_with_lease_expired() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
     let outcomes = story.do_together(1_000, &[release(ALICE, "db"), acquire(BOB, "db")]);

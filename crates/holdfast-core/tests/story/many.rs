@@ -42,7 +42,7 @@ fn fences(grant: &ManyGrant) -> Vec<(&str, u64)> {
 }
 
 #[test]
-fn all_of_them_are_granted_in_one_entry_each_with_a_fence_of_its_own() {
+fn all_locks_are_granted_in_one_entry_each_with_its_own_fence() {
     let mut story = Story::default();
     let grant = granted(&mut story, 0, acquire_many(ALICE, &["b", "a", "c"]).ttl_ms(1_000));
     assert_eq!(fences(&grant), [("b", 1), ("a", 2), ("c", 3)]);
@@ -157,7 +157,7 @@ fn a_reserved_lock_is_granted_when_the_last_present_call_is_abandoned() {
 }
 
 #[test]
-fn an_end_of_the_wait_ends_it_in_all_queues() {
+fn ending_a_multi_lock_wait_removes_it_from_all_queues() {
     type End = fn(&mut Story);
     let ends: [(End, Cause); 4] = [
         (|story| drop(story.tick(500)), Cause::WaitTimeout),
@@ -187,7 +187,7 @@ fn key_of_bob() -> Action {
 }
 
 #[test]
-fn a_repeat_gets_the_same_grants_or_the_same_places() {
+fn a_retry_gets_the_same_grants_or_queue_positions() {
     let mut story = Story::default();
     let action = acquire_many(ALICE, &["a", "b"]).ttl_ms(1_000);
     let first = granted(&mut story, 0, action.clone());
@@ -240,7 +240,7 @@ fn renewal_and_release_act_on_all_locks_or_the_named_ones() {
 }
 
 #[test]
-fn releasing_again_is_a_success_also_without_names() {
+fn a_retried_release_succeeds_with_or_without_names() {
     let mut story = Story::default();
     let grant = granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]));
     story.does_many(1, &release_many(ALICE)).unwrap();
@@ -258,7 +258,7 @@ fn releasing_again_is_a_success_also_without_names() {
 }
 
 #[test]
-fn each_of_them_can_be_renewed_and_released_alone() {
+fn each_lock_of_a_multi_lock_grant_can_be_renewed_and_released_alone() {
     let mut story = Story::default();
     let grant = granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]).ttl_ms(1_000));
     assert_eq!(story.renews(500, renew(ALICE, "b")).fence, grant.fences[1].1);
@@ -346,7 +346,7 @@ fn a_claimed_grant_of_many_survives_a_force_of_one_lock() {
 }
 
 #[test]
-fn a_limit_that_is_lowered_below_one_of_them_ends_the_whole_wait() {
+fn lowering_one_locks_limit_below_the_request_ends_the_whole_multi_lock_wait() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "pool").permits(2, 3));
     queued(&mut story, 0, acquire_many(BOB, &["a", "pool"]).permits_of("pool", 3, 3).wait_ms(WAIT_MS));

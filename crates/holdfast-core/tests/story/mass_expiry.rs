@@ -40,7 +40,7 @@ fn at_version_3_one_entry_ends_all_that_is_due() {
 }
 
 #[test]
-fn an_overdue_hold_cannot_be_renewed_and_keeps_nobody_out() {
+fn an_overdue_hold_cannot_be_renewed_and_blocks_no_acquire() {
     let mut story = with_crowd(Story::at_version_4());
     story.grants(0, acquire(ALICE, "db").ttl_ms(150));
     story.grants(0, acquire(ALICE, "web").ttl_ms(150));

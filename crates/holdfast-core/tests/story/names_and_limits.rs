@@ -8,7 +8,7 @@ use crate::story::Story;
 const NAMES: [&str; 6] = ["a", "a/", "a/1", "a1", "ab", "a/b/c"];
 
 #[test]
-fn a_lock_does_not_care_for_others_whose_names_begin_with_its_own() {
+fn a_lock_is_independent_of_locks_whose_names_start_with_its_name() {
     for taken in NAMES {
         let mut story = Story::default();
         story.grants(0, acquire(ALICE, taken));
@@ -107,7 +107,7 @@ fn an_unused_lock_is_not_listed_and_reads_as_free() {
 }
 
 #[test]
-fn counts_tell_held_locks_and_waiters() {
+fn counts_report_held_locks_and_waiters() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     story.grants(0, acquire(ALICE, "b"));

@@ -36,7 +36,7 @@ fn a_completed_run_is_reported_only_within_its_period() {
 }
 
 #[test]
-fn any_other_ending_completes_nothing() {
+fn only_a_release_with_done_and_a_period_completes_a_run() {
     let mut story = Story::default();
     story.grants(0, run(ALICE));
     story.releases(10, release(ALICE, "nightly"));
@@ -68,7 +68,7 @@ fn waiters_with_once_get_already_done_at_the_release() {
 }
 
 #[test]
-fn a_failed_run_leaves_the_next_one_its_turn() {
+fn a_failed_run_passes_the_lock_to_the_next_waiter() {
     let mut story = Story::default();
     story.grants(0, run(ALICE));
     story.queues(0, run(BOB).wait_ms(600_000));
@@ -111,7 +111,7 @@ fn a_second_release_does_not_change_whether_the_run_is_done() {
 
 /// An unclaimed grant returns to the queue, and its run may have been completed in the meantime.
 #[test]
-fn a_grant_that_is_taken_back_after_the_run_was_made_waits_for_nothing() {
+fn a_grant_taken_back_after_the_run_completed_ends_with_already_done() {
     let mut story = Story::default();
     let permits = |who| run(who).permits(1, 2);
     story.grants(0, permits(ALICE));

@@ -38,7 +38,7 @@ fn a_try_during_a_delay_reports_the_delay() {
 }
 
 #[test]
-fn a_waiter_that_stops_during_a_delay_gets_the_delay_and_leaves() {
+fn a_waiter_that_stops_waiting_during_a_lock_delay_is_told_the_delay_and_leaves() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000).delay_ms(3_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -62,7 +62,7 @@ fn a_release_starts_no_delay() {
 
 /// Only the lost holder's delay applies.
 #[test]
-fn without_a_delay_the_next_one_follows_a_lost_holder_at_once() {
+fn without_a_lock_delay_an_expiry_grants_the_next_waiter_immediately() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000).delay_ms(5_000));
@@ -70,7 +70,7 @@ fn without_a_delay_the_next_one_follows_a_lost_holder_at_once() {
 }
 
 #[test]
-fn a_delay_blocks_new_readers_and_the_longest_counts() {
+fn a_lock_delay_blocks_new_readers_and_the_longest_delay_applies() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").shared().ttl_ms(1_000).delay_ms(5_000));
     story.grants(0, acquire(BOB, "db").shared().ttl_ms(2_000).delay_ms(1_000));
@@ -140,7 +140,7 @@ fn a_minimum_hold_delays_no_late_release_and_no_expiry() {
 }
 
 #[test]
-fn a_hold_that_was_given_back_early_can_do_nothing_more() {
+fn a_hold_released_within_its_minimum_hold_can_no_longer_be_used() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").min_hold_ms(5_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -155,7 +155,7 @@ fn a_hold_that_was_given_back_early_can_do_nothing_more() {
 
 /// A released hold ends by itself, so waiting for it is not a deadlock.
 #[test]
-fn a_hold_that_was_given_back_early_closes_no_cycle() {
+fn a_hold_released_within_its_minimum_hold_does_not_complete_a_deadlock_cycle() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a").min_hold_ms(5_000));
     story.grants(0, acquire(BOB, "b"));

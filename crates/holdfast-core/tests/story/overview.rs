@@ -51,7 +51,7 @@ fn report(id: u64, locks: impl Iterator<Item = String>, unnamed: u64) -> Op {
 }
 
 #[test]
-fn every_order_has_the_first_of_all_locks_in_its_range() {
+fn every_sort_order_is_applied_to_all_matching_locks_before_paging() {
     let mut story = Story::at_version_3();
     story.grants(0, acquire(ALICE, "a"));
     for n in 0..120 {
@@ -160,7 +160,7 @@ fn waiters_of_a_dead_node_are_not_counted() {
 }
 
 #[test]
-fn each_way_to_be_refused_counts_once_and_a_completed_run_does_not() {
+fn each_kind_of_refusal_counts_once_and_already_done_does_not_count() {
     let mut story = Story::at_version_3();
     story.grants(0, acquire(ALICE, "db"));
     story.refuses(0, acquire(BOB, "db"));
@@ -207,7 +207,7 @@ fn one_waiter_of_a_hung_holder_ranks_above_a_long_queue_that_moves() {
 }
 
 #[test]
-fn a_hold_that_refuses_one_run_after_another_is_stuck_until_the_runs_stop() {
+fn a_lock_that_keeps_refusing_acquires_is_stuck_until_the_attempts_stop() {
     let mut story = Story::at_version_3();
     story.grants(0, acquire(ALICE, "cron").ttl_ms(DAY_MS));
     for (at, stuck) in [(0, 0), (20_000, 0), (MINUTE_MS, 1)] {
@@ -286,7 +286,7 @@ fn prefixes_are_counted_one_segment_at_a_time_and_overlapping_ranges_once() {
 }
 
 #[test]
-fn counts_and_losses_outlast_the_events_and_a_snapshot_for_an_hour() {
+fn counts_and_losses_survive_event_eviction_and_a_snapshot_for_an_hour() {
     let mut story = Story::at_version_3();
     story.grants(0, acquire(ALICE, "jobs/lost").ttl_ms(1_000));
     story.queues(500, acquire(BOB, "jobs/lost").ttl_ms(DAY_MS).wait_ms(9_000));
@@ -312,7 +312,7 @@ fn counts_and_losses_outlast_the_events_and_a_snapshot_for_an_hour() {
 }
 
 #[test]
-fn too_many_refused_names_keep_the_total_and_the_hung_lock_and_are_admitted() {
+fn a_flood_of_refused_names_keeps_the_total_and_the_hung_lock_and_reports_no_coverage() {
     let mut story = Story::at_version_3();
     story.grants(0, acquire(ALICE, "hung"));
     story.refuses(0, acquire(BOB, "hung"));
@@ -327,7 +327,7 @@ fn too_many_refused_names_keep_the_total_and_the_hung_lock_and_are_admitted() {
 }
 
 #[test]
-fn replicas_with_different_counts_agree_from_version_3_on_and_say_what_they_lack() {
+fn replicas_with_different_counts_report_the_gap_and_agree_from_version_3_on() {
     let mut story = Story::at_version_2();
     story.grants(0, acquire(ALICE, "db"));
     story.refuses(0, acquire(BOB, "db"));
@@ -341,7 +341,7 @@ fn replicas_with_different_counts_agree_from_version_3_on_and_say_what_they_lack
 }
 
 #[test]
-fn the_attempts_of_an_owner_leave_out_newer_holds_and_locks_that_are_not_allowed() {
+fn listing_an_owners_attempts_skips_newer_holds_and_forbidden_locks() {
     let mut story = Story::at_version_3();
     let fences =
         ["a/1", "b/1", "a/2", "a/3"].map(|name| story.grants(0, acquire(ALICE, name).owner("host:1")).fence);

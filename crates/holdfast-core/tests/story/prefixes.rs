@@ -49,7 +49,7 @@ fn no_kind_of_acquire_gets_or_waits_for_a_foreign_name() {
 }
 
 #[test]
-fn a_hold_of_a_foreign_name_is_repeated_renewed_and_released() {
+fn an_existing_hold_of_a_foreign_name_can_be_retried_renewed_and_released() {
     let mut story = Story::at_version_3();
     let fence = story.grants(0, acquire(ALICE, "us/db")).fence;
     story.does_many(0, &acquire_many(BOB, &["eu/a", "us/a"])).unwrap();
@@ -113,7 +113,7 @@ fn a_foreign_lock_stays_in_use_for_its_delay_and_its_period() {
 }
 
 #[test]
-fn fences_rise_with_a_change_and_never_go_back() {
+fn a_prefix_change_can_raise_the_fence_counter_but_never_lowers_it() {
     let mut story = Story::at_version_3();
     let steps = [(5_000, 5_001), (7, 5_002), (u64::MAX, FENCES_ABOVE_MAX + 1)];
     for (revision, (above, next)) in (0..).zip(steps) {
@@ -123,7 +123,7 @@ fn fences_rise_with_a_change_and_never_go_back() {
 }
 
 #[test]
-fn prefixes_change_by_compare_and_set_and_a_repeat_succeeds() {
+fn prefixes_change_by_compare_and_set_and_a_retry_succeeds() {
     let mut story = Story::at_version_3();
     own_only_eu(&mut story, 0);
     own_only_eu(&mut story, 0);

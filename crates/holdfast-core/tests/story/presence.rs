@@ -46,7 +46,7 @@ fn two_hundred_dead_waiters_cost_as_little_as_one() {
 }
 
 #[test]
-fn a_waiter_of_a_living_node_waits_as_long_as_it_likes() {
+fn a_waiter_on_a_live_node_stays_queued_for_its_whole_wait() {
     let mut story = bob_and_carol_wait();
     story.tick(59_999);
     assert_eq!(story.queue("db"), ["bob", "carol"]);
@@ -65,7 +65,7 @@ fn an_absent_waiter_can_resume_its_place_at_another_node() {
 }
 
 #[test]
-fn an_absent_waiter_is_present_again_when_its_node_is() {
+fn an_absent_waiter_is_present_again_when_its_node_reconnects() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     story.tick(10_000);
@@ -75,7 +75,7 @@ fn an_absent_waiter_is_present_again_when_its_node_is() {
 }
 
 #[test]
-fn an_absent_waiters_wait_ends_in_its_time() {
+fn an_absent_waiter_still_times_out_on_schedule() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     assert_eq!(story.tick(60_000).wait_ends_of(BOB), [(60_000, Cause::WaitTimeout)]);
@@ -93,7 +93,7 @@ fn a_restart_makes_a_nodes_former_waiters_absent_and_ends_none() {
 }
 
 #[test]
-fn a_late_word_of_a_nodes_former_start_counts_for_nothing() {
+fn a_late_heartbeat_from_an_earlier_boot_is_ignored() {
     let mut story = bob_and_carol_wait();
     story.restart(2);
     story.tick(500);
@@ -106,7 +106,7 @@ fn a_late_word_of_a_nodes_former_start_counts_for_nothing() {
 }
 
 #[test]
-fn a_free_lock_whose_waiters_are_all_absent_goes_to_a_newcomer_at_once() {
+fn a_free_lock_whose_waiters_are_all_absent_goes_to_a_newcomer_immediately() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     story.kill(3);
@@ -130,7 +130,7 @@ fn a_free_lock_goes_to_the_first_waiter_that_comes_back() {
 }
 
 #[test]
-fn a_client_that_comes_back_to_a_free_lock_is_granted_at_once() {
+fn a_client_that_returns_to_a_free_lock_is_granted_immediately() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     story.kill(3);
@@ -142,7 +142,7 @@ fn a_client_that_comes_back_to_a_free_lock_is_granted_at_once() {
 
 /// One heartbeat makes all waiters of a node present, at all locks.
 #[test]
-fn a_node_that_is_back_serves_all_locks_that_waited_for_it() {
+fn a_heartbeat_of_a_returning_node_grants_all_free_locks_that_its_waiters_want() {
     let mut story = Story::default();
     for name in ["a", "b", "c"] {
         story.grants(0, acquire(ALICE, name));
@@ -159,7 +159,7 @@ fn a_node_that_is_back_serves_all_locks_that_waited_for_it() {
 
 /// The node's other waiters become present too.
 #[test]
-fn a_call_that_waits_is_a_heartbeat_of_its_node() {
+fn a_queued_acquire_counts_as_a_heartbeat_of_its_node() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     story.kill(3);
@@ -171,7 +171,7 @@ fn a_call_that_waits_is_a_heartbeat_of_its_node() {
 }
 
 #[test]
-fn a_waiter_whose_client_hangs_up_gives_its_place_to_the_next() {
+fn a_waiter_whose_client_disconnects_leaves_the_queue() {
     let mut story = bob_and_carol_wait();
     story.abandons(1, abandon(BOB, "db"));
     assert_eq!(story.so_far().wait_ends_of(BOB), [(1, Cause::Abandoned)]);
@@ -179,7 +179,7 @@ fn a_waiter_whose_client_hangs_up_gives_its_place_to_the_next() {
 }
 
 #[test]
-fn a_grant_whose_client_hangs_up_before_the_answer_is_free_again_at_once() {
+fn a_grant_whose_client_disconnects_before_the_response_is_released_immediately() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db")).fence;
     story.queues(0, acquire(BOB, "db").wait_ms(9_000));
@@ -192,7 +192,7 @@ fn a_grant_whose_client_hangs_up_before_the_answer_is_free_again_at_once() {
 
 /// A client that retries at another node briefly has two calls, and the first call may arrive last.
 #[test]
-fn an_attempt_waits_for_as_long_as_any_of_its_calls_does() {
+fn an_attempt_stays_queued_until_its_last_call_is_abandoned() {
     for last in 0..3 {
         let mut story = bob_and_carol_wait();
         let mut calls = vec![story.last_call_of(&acquire(BOB, "db"))];
@@ -212,7 +212,7 @@ fn an_attempt_waits_for_as_long_as_any_of_its_calls_does() {
 
 /// One call delivered the grant. The other arrives late, after its client has disconnected.
 #[test]
-fn a_late_double_of_a_call_never_takes_the_hold_away() {
+fn abandoning_a_duplicate_call_never_ends_the_hold() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db").ttl_ms(600_000)).fence;
     let first = story.last_call_of(&acquire(ALICE, "db"));
@@ -226,7 +226,7 @@ fn a_late_double_of_a_call_never_takes_the_hold_away() {
 }
 
 #[test]
-fn a_call_that_its_node_proposes_twice_can_still_give_the_grant_up() {
+fn a_call_that_was_proposed_twice_can_still_abandon_its_grant() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     let call = story.last_call_of(&acquire(ALICE, "db"));
@@ -237,7 +237,7 @@ fn a_call_that_its_node_proposes_twice_can_still_give_the_grant_up() {
 
 /// Either call of the attempt may claim the grant, so abandoning the other call has no effect.
 #[test]
-fn a_grant_from_the_queue_stays_while_one_call_of_its_attempt_is_there() {
+fn a_grant_from_the_queue_stays_until_all_calls_of_its_attempt_are_abandoned() {
     let mut story = bob_and_carol_wait();
     let first = story.last_call_of(&acquire(BOB, "db"));
     story.queues(100, acquire(BOB, "db").wait_ms(60_000).through(3));
@@ -250,7 +250,7 @@ fn a_grant_from_the_queue_stays_while_one_call_of_its_attempt_is_there() {
 }
 
 #[test]
-fn only_a_call_of_the_attempt_gives_it_up() {
+fn only_an_attempts_own_call_can_abandon_it() {
     let mut story = bob_and_carol_wait();
     let call = story.last_call_of(&acquire(ALICE, "db"));
     for other in [Origin { call: 99, ..call }, Origin { boot: 9, ..call }, Origin { node: 2, ..call }] {
@@ -295,7 +295,7 @@ fn an_unclaimed_attempt_resumes_its_place_and_its_wait() {
 }
 
 #[test]
-fn an_attempt_that_did_not_claim_and_comes_back_gets_another_fence() {
+fn an_attempt_that_returns_after_an_unclaimed_grant_gets_a_new_fence() {
     let (mut story, fence) = bob_does_not_claim();
     story.kill(2);
     story.leader_does(1_300, unclaim("db", fence)).unwrap();
@@ -307,7 +307,7 @@ fn an_attempt_that_did_not_claim_and_comes_back_gets_another_fence() {
 }
 
 #[test]
-fn an_unclaimed_grant_of_a_wait_that_is_over_leaves_nothing_behind() {
+fn an_unclaimed_grant_whose_wait_has_expired_leaves_no_state() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(100));
@@ -320,7 +320,7 @@ fn an_unclaimed_grant_of_a_wait_that_is_over_leaves_nothing_behind() {
 
 /// A retry delivers the grant after the leader has proposed the unclaim, so the hold stays.
 #[test]
-fn a_grant_delivered_by_a_repeated_call_is_not_taken_back() {
+fn a_grant_delivered_by_a_retry_is_not_taken_back() {
     let (mut story, fence) = bob_does_not_claim();
     assert_eq!(story.grants(1_200, acquire(BOB, "db").wait_ms(60_000).through(1)).fence, fence);
     assert_eq!(story.leader_does(1_300, unclaim("db", fence)), Err(Rejection::NotHolder));
@@ -336,7 +336,7 @@ fn a_grant_delivered_by_a_renewal_is_not_taken_back() {
 }
 
 #[test]
-fn a_grant_from_the_queue_that_was_the_answer_of_a_call_is_not_taken_back() {
+fn a_grant_from_the_queue_that_a_call_returned_directly_is_not_taken_back() {
     let mut story = bob_and_carol_wait();
     story.kill(2);
     story.kill(3);
@@ -347,7 +347,7 @@ fn a_grant_from_the_queue_that_was_the_answer_of_a_call_is_not_taken_back() {
 }
 
 #[test]
-fn only_the_grant_that_is_named_is_taken_back() {
+fn an_unclaim_needs_the_lock_and_fence_of_the_current_grant() {
     let (mut story, fence) = bob_does_not_claim();
     assert_eq!(story.leader_does(1_100, unclaim("db", Fence(fence.0 - 1))), Err(Rejection::NotHolder));
     assert_eq!(story.leader_does(1_100, unclaim("web", fence)), Err(Rejection::NotHolder));
@@ -357,7 +357,7 @@ fn only_the_grant_that_is_named_is_taken_back() {
 }
 
 #[test]
-fn a_grant_that_was_given_at_once_is_never_taken_back() {
+fn a_grant_made_without_queueing_is_never_taken_back() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db")).fence;
     assert_eq!(story.leader_does(1, unclaim("db", fence)), Err(Rejection::NotHolder));

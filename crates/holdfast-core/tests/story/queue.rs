@@ -61,7 +61,7 @@ fn a_thousand_attempts_of_one_owner_exclude_each_other() {
 }
 
 #[test]
-fn grants_follow_the_log_order_despite_repeated_calls() {
+fn grants_follow_the_log_order_despite_retries() {
     let mut story = Story::default();
     story.grants(0, acquire(DAVE, "db"));
     for n in 0..25 {
@@ -84,7 +84,7 @@ fn grants_follow_the_log_order_despite_repeated_calls() {
 }
 
 #[test]
-fn a_waiter_is_granted_at_once_however_the_hold_before_it_ends() {
+fn a_waiter_is_granted_immediately_however_the_previous_hold_ends() {
     type End = fn(&mut Story);
     let ends: [End; 4] = [
         |story| assert!(story.releases(1_000, release(ALICE, "db")).is_some()),
@@ -167,7 +167,7 @@ fn a_waiter_keeps_its_place_for_ten_minutes() {
 }
 
 #[test]
-fn a_repeated_wait_is_set_anew_longer_or_shorter_and_keeps_its_place() {
+fn a_retry_resets_the_wait_deadline_and_keeps_the_queue_position() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(600_000));
     story.queues(0, acquire(BOB, "db").wait_ms(10_000));
@@ -180,7 +180,7 @@ fn a_repeated_wait_is_set_anew_longer_or_shorter_and_keeps_its_place() {
 }
 
 #[test]
-fn a_repeat_that_does_not_wait_gives_up_the_place() {
+fn a_retry_without_a_wait_leaves_the_queue() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(10_000));
@@ -219,7 +219,7 @@ fn an_acquire_in_the_entry_of_a_release_does_not_overtake_waiters() {
 }
 
 #[test]
-fn a_wait_that_is_over_at_the_moment_of_the_release_is_over() {
+fn a_waiter_whose_wait_expires_at_the_instant_of_the_release_is_not_granted() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(1_000));
@@ -230,7 +230,7 @@ fn a_wait_that_is_over_at_the_moment_of_the_release_is_over() {
 
 /// A wait and the lease before it can be over in the same entry: the earlier deadline comes first.
 #[test]
-fn a_lease_that_is_over_before_the_wait_lets_the_waiter_in() {
+fn a_late_entry_grants_a_waiter_whose_wait_outlasted_the_lease() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(500));
     story.queues(0, acquire(BOB, "db").wait_ms(499));
@@ -241,7 +241,7 @@ fn a_lease_that_is_over_before_the_wait_lets_the_waiter_in() {
 }
 
 #[test]
-fn a_place_gives_no_right_to_renew() {
+fn a_waiter_cannot_renew() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(10_000));
@@ -250,7 +250,7 @@ fn a_place_gives_no_right_to_renew() {
 }
 
 #[test]
-fn a_full_queue_refuses_new_attempts_and_accepts_repeats() {
+fn a_full_queue_rejects_new_attempts_and_accepts_retries() {
     let mut story = Story::default();
     story.grants(0, acquire(DAVE, "db"));
     let all: Vec<_> = (0..QUEUE_LEN_MAX as u64).map(waiter).collect();

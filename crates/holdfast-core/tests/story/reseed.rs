@@ -109,7 +109,7 @@ fn a_clock_that_was_set_back_does_not_set_fences_back() {
 }
 
 #[test]
-fn a_cluster_without_fences_for_a_jump_is_not_made() {
+fn a_reseed_fails_if_the_fence_counter_has_no_room_for_the_jump() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     let mut table = story.table.clone();
@@ -165,7 +165,7 @@ fn restored_waiters_keep_their_places_and_are_absent() {
 }
 
 #[test]
-fn holds_are_ended_by_force_where_that_is_asked_for() {
+fn a_reseed_force_releases_all_holds_on_request() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").delay_ms(2_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));

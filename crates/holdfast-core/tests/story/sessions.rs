@@ -38,7 +38,7 @@ fn one_renewal_keeps_everything_that_the_session_holds_and_waits_for() {
 }
 
 #[test]
-fn an_expired_session_ends_all_its_holds_and_waits_at_once() {
+fn an_expired_session_ends_all_its_holds_and_waits_together() {
     let (mut story, id) = alice_keeps_three();
     story.queues(0, acquire(CAROL, "a").wait_ms(60_000));
     let event_log = story.tick(1_000);
@@ -100,7 +100,7 @@ fn a_waiter_of_an_expired_session_gets_no_grant() {
 }
 
 #[test]
-fn the_same_token_finds_the_same_session_and_sets_its_time_again() {
+fn reopening_a_session_with_the_same_token_returns_it_and_resets_its_ttl() {
     let mut story = Story::default();
     let first = story.keeps(0, open_session(ALICE, 1_000));
     let again = story.keeps(900, open_session(ALICE, 1_000));
@@ -133,7 +133,7 @@ fn an_expired_session_is_never_revived_and_leaves_a_tombstone() {
 }
 
 #[test]
-fn only_the_token_of_a_session_uses_it_whether_it_lives_or_not() {
+fn a_live_or_expired_session_rejects_another_token() {
     let (mut story, id) = alice_keeps_three();
     for at_ms in [500, 1_500] {
         for op in [renew_session(BOB, id), end_session(BOB, id)] {
@@ -147,7 +147,7 @@ fn only_the_token_of_a_session_uses_it_whether_it_lives_or_not() {
 }
 
 #[test]
-fn a_repeated_acquire_in_a_session_finds_its_grant_or_its_place() {
+fn a_retried_acquire_in_a_session_finds_its_grant_or_queue_position() {
     let (mut story, id) = alice_keeps_three();
     let first = story.grants(300, acquire(ALICE, "a").session(id));
     assert_eq!(first.expires_in_ms, 700);
@@ -166,7 +166,7 @@ fn a_repeated_acquire_in_a_session_finds_its_grant_or_its_place() {
 }
 
 #[test]
-fn a_hold_of_a_session_is_not_renewed_by_itself_and_is_released_by_itself() {
+fn a_hold_in_a_session_can_be_released_but_not_extended_individually() {
     let (mut story, id) = alice_keeps_three();
     let grant = story.renews(400, renew(ALICE, "a").ttl_ms(60_000));
     assert_eq!((grant.ttl.ms(), grant.expires_in_ms), (1_000, 600));
@@ -181,7 +181,7 @@ fn a_hold_of_a_session_is_not_renewed_by_itself_and_is_released_by_itself() {
 }
 
 #[test]
-fn a_hold_that_its_session_took_along_ends_as_its_session_did() {
+fn a_hold_ended_by_its_session_reports_expired_or_released_like_the_session() {
     let (mut story, _) = alice_keeps_three();
     story.tick(1_000);
     assert_eq!(story.refuses(1_000, renew(ALICE, "a")), Rejection::LeaseExpired);
@@ -193,7 +193,7 @@ fn a_hold_that_its_session_took_along_ends_as_its_session_did() {
 }
 
 #[test]
-fn a_wait_that_its_session_took_along_is_over_with_the_session() {
+fn a_wait_ended_by_its_session_reports_session_expired() {
     let (mut story, id) = alice_keeps_three();
     story.leader_does(10, end_session(ALICE, id)).unwrap();
     assert_eq!(
@@ -269,7 +269,7 @@ fn an_attempt_that_ends_in_any_way_leaves_nothing_in_its_session() {
 }
 
 #[test]
-fn a_session_keeps_shares_and_permits_as_it_keeps_whole_locks() {
+fn a_session_keeps_shared_holds_and_permits_like_exclusive_holds() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 1_000)).id;
     story.grants(0, acquire(ALICE, "db").shared().session(id));
@@ -282,7 +282,7 @@ fn a_session_keeps_shares_and_permits_as_it_keeps_whole_locks() {
 }
 
 #[test]
-fn a_full_session_takes_nothing_more_and_ends_as_a_whole() {
+fn a_full_session_rejects_more_locks_and_releases_all_of_them_when_it_ends() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 30_000)).id;
     for n in 0..SESSION_LEN_MAX {
@@ -313,7 +313,7 @@ fn sessions_are_listed_in_the_order_in_which_they_were_opened() {
 }
 
 #[test]
-fn a_waiter_that_repeats_its_call_does_not_renew_its_session() {
+fn a_waiter_that_retries_does_not_renew_its_session() {
     let (mut story, id) = alice_keeps_three();
     story.queues(900, acquire(ALICE, "busy").session(id).wait_ms(60_000));
     assert_eq!(story.tick(1_000).wait_ends_of(ALICE), [(1_000, Cause::SessionExpired)]);

@@ -44,7 +44,7 @@ fn a_hand_over_to_a_session_lasts_as_long_as_the_session() {
 }
 
 #[test]
-fn a_lead_that_a_session_kept_has_left_it_once_it_is_handed_over() {
+fn a_hand_over_removes_the_leadership_from_the_old_leaders_session() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 1_000)).id;
     let alice = story.grants(0, campaign(ALICE).session(id)).fence;
@@ -94,7 +94,7 @@ fn a_hand_over_to_an_expired_session_is_refused() {
 }
 
 #[test]
-fn a_leader_in_a_session_proclaims_and_its_session_goes_on_as_before() {
+fn proclaiming_in_a_session_does_not_extend_the_session() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 1_000)).id;
     story.grants(0, campaign(ALICE).metadata("1").session(id));
@@ -153,7 +153,7 @@ fn a_waiter_for_many_behind_two_sessions_waits_for_both() {
 }
 
 #[test]
-fn a_token_whose_wait_ended_with_its_session_takes_no_many_locks() {
+fn a_token_whose_wait_ended_with_its_session_cannot_start_a_multi_lock_acquire() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 1_000)).id;
     story.grants(0, acquire(BOB, "busy").ttl_ms(600_000));

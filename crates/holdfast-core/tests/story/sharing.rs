@@ -36,7 +36,7 @@ fn a_waiting_writer_blocks_later_readers_until_its_release() {
 }
 
 #[test]
-fn readers_behind_a_writer_that_gives_up_come_in_at_once() {
+fn readers_behind_a_writer_that_gives_up_are_granted_immediately() {
     let gives_up: [fn(&mut Story); 3] = [
         |story| assert_eq!(story.releases(10, release(BOB, "db")), None),
         |story| story.abandons(10, crate::action::abandon(BOB, "db")),
@@ -54,7 +54,7 @@ fn readers_behind_a_writer_that_gives_up_come_in_at_once() {
 
 /// No command arrives at that moment, so the leader has to propose a tick.
 #[test]
-fn readers_behind_a_writer_whose_node_is_dead_come_in_within_two_seconds() {
+fn readers_behind_a_writer_whose_node_is_dead_are_granted_within_two_seconds() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").shared().ttl_ms(600_000));
     story.queues(0, acquire(BOB, "db").wait_ms(60_000));
@@ -65,7 +65,7 @@ fn readers_behind_a_writer_whose_node_is_dead_come_in_within_two_seconds() {
 }
 
 #[test]
-fn no_more_permits_are_out_than_there_are() {
+fn granted_permits_never_exceed_the_limit() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "pool").permits(2, 3));
     assert!(matches!(story.refuses(0, acquire(BOB, "pool").permits(2, 3)), Rejection::Held { .. }));
@@ -104,7 +104,7 @@ fn a_lock_in_use_refuses_another_limit() {
 }
 
 #[test]
-fn a_repeated_acquire_with_another_share_is_a_token_conflict() {
+fn a_retried_acquire_with_another_share_is_a_token_conflict() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").shared());
     assert_eq!(story.refuses(1, acquire(ALICE, "db")), Rejection::TokenConflict);
@@ -141,7 +141,7 @@ fn a_lowered_limit_keeps_holds_and_ends_waits_that_exceed_it() {
 }
 
 #[test]
-fn a_lock_that_counts_no_permits_has_no_limit_to_change() {
+fn setting_a_limit_fails_on_a_lock_that_is_not_a_semaphore() {
     let mut story = Story::default();
     assert_eq!(story.leader_does(0, set_limit("pool", 2)), Err(Rejection::NoLimit));
     story.grants(0, acquire(ALICE, "pool").shared());

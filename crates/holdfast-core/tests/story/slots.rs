@@ -45,7 +45,7 @@ fn holds_without_permits_have_no_slots() {
 }
 
 #[test]
-fn renewals_and_repeated_acquires_keep_the_slots() {
+fn renewals_and_retried_acquires_keep_the_slots() {
     let mut story = pool_with_a_gap();
     assert_eq!(list(&story.renews(1, renew(BOB, "gpus")).slots), [1]);
     assert_eq!(takes(&mut story, 2, BOB, 1, 4), [1]);

@@ -86,7 +86,7 @@ fn a_table_reads_back_as_it_was_written() {
 }
 
 #[test]
-fn life_goes_on_after_a_restore_as_it_would_have_without() {
+fn a_restored_table_behaves_like_the_original() {
     let mut story = rich();
     let whole = pieces(&story.table);
     let mut twin = rich();
@@ -118,7 +118,7 @@ fn the_stream_can_be_cut_into_pieces_anywhere() {
 }
 
 #[test]
-fn a_stream_that_lacks_its_end_is_found_out_wherever_it_was_cut() {
+fn a_truncated_stream_is_detected_at_any_length() {
     let whole = pieces(&rich().table).concat();
     for len in 0..whole.len() {
         assert_eq!(read([&whole[..len]]).unwrap_err(), SnapshotError::Incomplete, "cut after {len} bytes");
@@ -126,7 +126,7 @@ fn a_stream_that_lacks_its_end_is_found_out_wherever_it_was_cut() {
 }
 
 #[test]
-fn a_stream_with_something_behind_its_end_is_refused() {
+fn a_stream_with_trailing_data_is_rejected() {
     let whole = pieces(&rich().table).concat();
     assert_eq!(read([&whole[..], &[0]]).unwrap_err(), SnapshotError::Incomplete);
     assert_eq!(read([&whole[..], &whole[..]]).unwrap_err(), SnapshotError::Malformed);
@@ -176,7 +176,7 @@ fn an_empty_table_has_a_snapshot_too() {
 }
 
 #[test]
-fn endings_that_are_forgotten_take_no_room() {
+fn pruned_tombstones_use_no_space_in_a_snapshot() {
     let mut story = Story::default();
     for n in 0..3_000 {
         let token = format!("attempt {n}");
@@ -192,7 +192,7 @@ fn endings_that_are_forgotten_take_no_room() {
 
 /// The table changes while its snapshot is encoded.
 #[test]
-fn a_snapshot_is_one_moment_however_long_it_takes_to_write() {
+fn a_snapshot_is_consistent_despite_changes_while_it_is_written() {
     let mut story = Story::default();
     for n in 0..6_000 {
         story.grants(
@@ -214,7 +214,7 @@ fn a_snapshot_is_one_moment_however_long_it_takes_to_write() {
 }
 
 #[test]
-fn a_digest_tells_tables_apart_that_differ_in_one_thing() {
+fn the_digest_changes_with_every_change_of_state() {
     let mut digests = vec![LockTable::default().digest()];
     let mut story = Story::default();
     story.leader_does(1, Op::NodeHeartbeat { node: 1, boot: 1 }).unwrap();
@@ -232,7 +232,7 @@ fn a_digest_tells_tables_apart_that_differ_in_one_thing() {
 
 #[test]
 #[allow(clippy::disallowed_methods, reason = "only the address shows that memory is shared")]
-fn holds_of_one_owner_share_its_text_also_after_a_snapshot() {
+fn holds_of_one_owner_share_its_string_even_after_a_snapshot() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     story.grants(0, acquire(BOB, "b"));

@@ -11,7 +11,7 @@ fn found(story: &Story) -> [String; 3] {
 }
 
 #[test]
-fn a_search_finds_holds_and_waits_and_after_them_the_last_ends() {
+fn a_token_search_finds_holds_and_waits_or_else_the_latest_ended_attempts() {
     let mut story = Story::default();
     story.grants(0, acquire(BOB, "c"));
     assert_eq!(found(&story), ["", "", ""]);

@@ -6,7 +6,7 @@ use crate::action::{ALICE, Action, BOB, CAROL, abandon, acquire, release, renew}
 use crate::story::Story;
 
 #[test]
-fn a_repeated_acquire_gets_the_same_grant_and_the_whole_ttl_again() {
+fn a_retried_acquire_gets_the_same_grant_and_resets_the_ttl() {
     let mut story = Story::default();
     let first = story.grants(0, acquire(ALICE, "db").ttl_ms(10_000).metadata(r#"{"job":7}"#));
     let again = story.grants(4_000, acquire(ALICE, "db").ttl_ms(10_000).metadata(r#"{"job":7}"#).through(2));
@@ -16,7 +16,7 @@ fn a_repeated_acquire_gets_the_same_grant_and_the_whole_ttl_again() {
 }
 
 #[test]
-fn a_repeated_acquire_never_shortens_a_lease_that_a_renewal_has_made_longer() {
+fn a_retried_acquire_never_shortens_a_lease_that_a_renewal_has_extended() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
     story.renews(500, renew(ALICE, "db").ttl_ms(60_000));
@@ -24,7 +24,7 @@ fn a_repeated_acquire_never_shortens_a_lease_that_a_renewal_has_made_longer() {
 }
 
 #[test]
-fn a_repeated_acquire_finds_the_same_place_and_later_the_grant() {
+fn a_retried_acquire_finds_the_same_queue_position_and_later_the_grant() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(10_000));
@@ -58,7 +58,7 @@ fn an_acquire_after_the_hold_has_ended_reports_the_cause() {
 }
 
 #[test]
-fn an_ending_is_remembered_for_more_than_a_minute_and_then_forgotten() {
+fn a_tombstone_is_kept_for_more_than_a_minute_and_then_forgotten() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
     story.tick(1_000);
@@ -73,7 +73,7 @@ fn an_ending_is_remembered_for_more_than_a_minute_and_then_forgotten() {
 
 /// Expired tombstones are invisible at once, although they are pruned in batches.
 #[test]
-fn ten_thousand_old_endings_are_forgotten_in_the_same_moment() {
+fn ten_thousand_tombstones_all_expire_on_time() {
     let mut story = Story::default();
     let attempt = |n: u64| acquire(ALICE, "db").token(&format!("attempt {n}"));
     for n in 0..10_000 {
@@ -89,7 +89,7 @@ fn ten_thousand_old_endings_are_forgotten_in_the_same_moment() {
 
 /// After a wait has ended, the same token starts a new attempt at the back of the queue.
 #[test]
-fn a_wait_that_is_over_or_given_up_by_its_client_is_not_remembered() {
+fn a_timed_out_or_abandoned_wait_leaves_no_tombstone() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.queues(0, acquire(BOB, "db").wait_ms(100));
@@ -113,7 +113,7 @@ fn an_attempt_released_while_it_waited_is_remembered() {
 }
 
 #[test]
-fn a_repeat_may_name_the_first_ttl_or_the_one_of_the_last_renewal() {
+fn a_retry_may_specify_the_original_ttl_or_that_of_the_last_renewal() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db").ttl_ms(1_000));
     story.renews(0, renew(ALICE, "db").ttl_ms(2_000));
@@ -143,7 +143,7 @@ fn a_token_in_use_with_other_parameters_is_a_conflict_and_changes_nothing() {
 }
 
 #[test]
-fn another_wait_is_no_conflict() {
+fn a_retry_with_a_different_wait_is_not_a_token_conflict() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "db"));
     story.grants(0, acquire(ALICE, "db").wait_ms(5_000));
@@ -170,7 +170,7 @@ fn the_same_token_on_another_lock_is_another_attempt() {
 }
 
 #[test]
-fn a_repeated_release_succeeds_and_changes_nothing() {
+fn a_retried_release_succeeds_and_changes_nothing() {
     let mut story = Story::default();
     let fence = story.grants(0, acquire(ALICE, "db")).fence;
     assert_eq!(story.releases(1, release(ALICE, "db")), Some(fence));
@@ -199,7 +199,7 @@ fn another_token_cannot_release_renew_or_abandon_a_hold() {
 }
 
 #[test]
-fn each_way_of_not_holding_a_lock_has_an_answer_of_its_own() {
+fn each_way_of_not_holding_a_lock_has_its_own_rejection() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "expired").ttl_ms(100));
     story.grants(0, acquire(ALICE, "released").ttl_ms(100));
@@ -217,7 +217,7 @@ fn each_way_of_not_holding_a_lock_has_an_answer_of_its_own() {
 
 /// Late, repeated and unknown calls after a take-over, on many locks: each is answered, and nothing breaks.
 #[test]
-fn late_calls_after_a_take_over_do_no_harm() {
+fn late_calls_of_an_expired_holder_do_not_affect_the_new_holder() {
     let mut story = Story::default();
     let names: Vec<_> = (0..50).map(|n| format!("lock {n}")).collect();
     for name in &names {
@@ -239,7 +239,7 @@ fn late_calls_after_a_take_over_do_no_harm() {
 }
 
 #[test]
-fn the_standing_of_an_attempt_tells_its_whole_life() {
+fn attempt_state_goes_from_unknown_to_queued_held_and_ended() {
     let mut story = Story::default();
     let attempt = acquire(BOB, "db").wait_ms(9_000);
     assert_eq!(story.attempt_state(&attempt, "db"), AttemptState::Unknown);

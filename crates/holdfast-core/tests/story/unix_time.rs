@@ -13,7 +13,7 @@ fn at_epoch(unix_ms: u64) -> Story {
 }
 
 #[test]
-fn a_time_that_lags_steps_forward_and_shortens_no_ttl() {
+fn a_lagging_unix_time_steps_forward_and_shortens_no_ttl() {
     let mut story = at_epoch(50_000);
     story.commits(0, 1, take(key("db"), "a", 1_000));
     story.leader_does(100, Op::SetEpoch { unix_ms: 58_000 }).unwrap();
@@ -22,7 +22,7 @@ fn a_time_that_lags_steps_forward_and_shortens_no_ttl() {
 }
 
 #[test]
-fn a_time_that_is_ahead_runs_at_half_speed_until_it_is_right() {
+fn a_unix_time_that_is_ahead_runs_at_half_speed_until_it_is_correct() {
     let mut story = at_epoch(51_000);
     story.leader_does(0, Op::SetEpoch { unix_ms: 50_000 }).unwrap();
     story.table = restored(&story.table);

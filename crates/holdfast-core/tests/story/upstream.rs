@@ -89,7 +89,7 @@ fn a_cluster_that_has_keys_does_not_begin_to_forward() {
 }
 
 #[test]
-fn a_take_that_was_drafted_before_a_hand_back_is_not_committed() {
+fn a_redis_lock_drafted_before_a_hand_back_is_not_committed() {
     let mut story = Story::at_version_4();
     let late = story.drafts(1, take(key("db"), "a", 1_000));
     assert!(story.moves(Transition::HandBack(server())));
@@ -98,7 +98,7 @@ fn a_take_that_was_drafted_before_a_hand_back_is_not_committed() {
 }
 
 #[test]
-fn an_imported_lock_is_a_take() {
+fn an_imported_lock_key_becomes_a_redis_lock() {
     let mut story = Story::taking_over();
     assert!(story.moves(import("db")));
     assert!(story.moves(Transition::TakeOver));
@@ -107,7 +107,7 @@ fn an_imported_lock_is_a_take() {
 }
 
 #[test]
-fn a_take_over_cannot_go_on_after_its_pause_has_ended() {
+fn an_aborted_take_over_cannot_complete_later() {
     let mut story = Story::taking_over();
     assert!(story.moves(import("db")));
     let revision = story.table.upstream().revision;
@@ -132,7 +132,7 @@ fn a_repeated_transition_succeeds_again_and_counts_once() {
 }
 
 #[test]
-fn the_record_shows_writes_and_deletions_but_no_expiry_and_no_new_key() {
+fn the_take_over_record_tracks_writes_and_deletions_but_not_expiries_or_new_keys() {
     let mut story = Story::taken_over_with_record(&["renewed", "released", "expired"]);
     story.writes(0, 1, "renewed", Change::Expire(Expiry::AfterMs(2_000)));
     story.writes(0, 1, "released", Change::Delete);
@@ -147,7 +147,7 @@ fn the_record_shows_writes_and_deletions_but_no_expiry_and_no_new_key() {
 }
 
 #[test]
-fn a_restore_that_ends_all_holds_is_no_change_of_a_copied_key() {
+fn a_restore_that_drops_holds_does_not_mark_copied_keys_as_changed() {
     let mut story = Story::taken_over_with_record(&["order"]);
     let by = Intervention { by: Owner::default(), reason: Reason::new("restore").unwrap() };
     let reseed =
@@ -157,7 +157,7 @@ fn a_restore_that_ends_all_holds_is_no_change_of_a_copied_key() {
 }
 
 #[test]
-fn the_record_outlasts_an_aborted_hand_back_and_ends_with_a_finished_one() {
+fn the_take_over_record_survives_an_aborted_hand_back_and_ends_with_a_finished_one() {
     let mut story = Story::taken_over_with_record(&["db"]);
     for (end, has_record) in [(Transition::Abort, true), (Transition::Forward(server()), false)] {
         assert!(story.moves(Transition::HandBack(server())));
@@ -183,7 +183,7 @@ fn a_restored_cluster_knows_that_it_has_inherited_forwarding_until_an_operator_c
 }
 
 #[test]
-fn a_draft_names_the_absent_keys_of_its_current_command_alone() {
+fn a_draft_lists_the_absent_keys_of_its_current_command_only() {
     let mut draft = Story::taken_over_with_record(&["present"]).draft();
     draft.get(&key("earlier"));
     draft.get(&key("again"));

@@ -10,7 +10,7 @@ fn raise(to: u16) -> Op {
 }
 
 #[test]
-fn a_cluster_is_born_at_the_first_version() {
+fn a_new_cluster_starts_at_version_1() {
     assert_eq!(Story::default().table.version(), ClusterVersion::FIRST);
 }
 

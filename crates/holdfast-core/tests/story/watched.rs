@@ -46,7 +46,7 @@ fn a_gap_in_the_events_is_reported() {
 }
 
 #[test]
-fn of_an_entry_in_which_more_happens_than_is_kept_the_last_events_stay() {
+fn an_entry_with_more_events_than_the_buffer_holds_keeps_the_latest() {
     let mut story = Story::default();
     busy(&mut story, 1);
     let names = (0..EVENTS_KEPT / 2 + 10).map(|n| n.to_string());
@@ -61,7 +61,7 @@ fn of_an_entry_in_which_more_happens_than_is_kept_the_last_events_stay() {
 }
 
 #[test]
-fn a_restored_table_has_the_same_past() {
+fn a_restored_table_has_the_same_event_history() {
     let mut story = Story::default();
     busy(&mut story, 3);
     let mut reader = SnapshotReader::default();
@@ -86,7 +86,7 @@ fn the_highest_fence_of_a_lock_is_known_when_it_is_free_again() {
 }
 
 #[test]
-fn a_past_moment_has_its_wall_clock_time() {
+fn a_past_cluster_time_converts_to_wall_clock_time() {
     let mut story = Story::default();
     story.leader_does(1_000, Op::RecordWallClock { unix_ms: 1_700_000_000_000 }).unwrap();
     story.tick(5_000);

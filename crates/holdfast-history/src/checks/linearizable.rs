@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_agree_in_pairs_and_not_together_are_found() {
+    fn responses_that_are_consistent_in_pairs_but_not_together_are_found() {
         // Two reads show fence 2 as held, so the lock cannot have been free for a read between them.
         let mut story = Story::default();
         story.waits("b", 0..1_200, 100, 5_000).granted(2);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_without_an_answer_may_have_been_done_much_later() {
+    fn a_call_without_a_response_may_take_effect_much_later() {
         let mut story = Story::default();
         story.acquires("a", 1..5, 100).unknown();
         story.reads(200..205).sees(&[], &[]);

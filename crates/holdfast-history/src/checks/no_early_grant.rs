@@ -81,7 +81,7 @@ mod tests {
     use crate::verdict::Check::NoEarlyGrant;
 
     #[test]
-    fn a_grant_within_a_lease_is_found_also_where_the_newcomer_believes_nothing() {
+    fn a_grant_within_a_lease_is_found_even_if_its_own_ttl_has_already_passed() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.waits("b", 10..900, 100, 5_000).granted(2);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_that_only_a_read_knows_of_is_found() {
+    fn an_early_grant_seen_only_by_a_read_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.reads(100..200).sees(&[("b", 2)], &[]);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn an_early_grant_behind_one_that_is_known_later_is_found() {
+    fn an_early_grant_is_found_even_if_a_lower_fence_is_observed_later() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 10_000).granted(1);
         story.acquires("b", 20..12_000, 100).granted(2);
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_whose_answer_comes_after_the_lease_is_right() {
+    fn a_grant_whose_response_arrives_after_the_previous_lease_is_valid() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.waits("b", 10..1_000, 100, 5_000).granted(2);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_with_an_unknown_outcome_may_have_made_room() {
+    fn a_release_with_an_unknown_outcome_may_have_freed_the_lock() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.releases("a", 50..60).unknown();
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_that_was_refused_made_no_room() {
+    fn a_refused_release_does_not_free_the_lock() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.releases("a", 50..60).refused("no_leader");
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_that_is_let_in_to_readers_is_found_and_a_reader_is_right() {
+    fn a_writer_granted_during_shared_holds_is_found_and_another_reader_is_valid() {
         let mut story = Story::default();
         story.reader("a", 0..5, 1_000).granted(1);
         story.reader("b", 10..15, 1_000).granted(2);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn permits_that_were_not_there_are_found() {
+    fn a_grant_of_unavailable_permits_is_found() {
         let mut story = Story::default();
         story.takes((2, 5), "a", 0..5, 1_000).granted(1);
         story.takes((2, 5), "b", 10..15, 1_000).granted(2);

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn without_healthy_times_it_is_said_that_the_check_was_not_made() {
+    fn without_healthy_periods_the_check_is_reported_as_skipped() {
         let mut story = Story::default();
         story.acquires("a", 1..5, 1_000).granted(1);
         story.reads(4_000..4_010).sees(&[("a", 1)], &[]);

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_acquire_that_gets_its_released_hold_again_is_found() {
+    fn a_retried_acquire_that_gets_its_released_hold_again_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.releases("a", 20..30).released(1);

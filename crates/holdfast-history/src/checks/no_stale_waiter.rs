@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn one_whose_wait_is_over_is_found_in_the_queue() {
+    fn a_waiter_still_queued_after_its_wait_timed_out_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 5_000).granted(1);
         story.waits("b", 10..110, 1_000, 100).refused("wait_timeout");

@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_from_before_the_answer_may_see_no_holder() {
+    fn a_read_that_overlaps_the_acquire_may_see_no_holder() {
         let mut story = Story::default();
         story.acquires("a", 0..50, 1_000).granted(1);
         story.reads(50..60).sees(&[], &[]);
@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_that_no_leader_answered_says_nothing() {
+    fn a_renewal_that_fails_with_no_leader_is_not_a_lost_hold() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.renews("a", 300..310).refused("no_leader");

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn an_attempt_that_may_have_been_forgotten_may_be_granted_anew() {
+    fn an_attempt_may_be_granted_again_after_its_tombstone_expires() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 100).granted(1);
         story.acquires("a", 60_000..60_100, 100).granted(2);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn releasing_again_and_again_is_right_and_so_is_a_refusal_a_minute_later() {
+    fn retried_releases_may_succeed_and_may_be_refused_a_minute_later() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 100).granted(1);
         story.releases("a", 10..15).released(1);
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_that_does_not_know_of_the_hold_is_found() {
+    fn a_release_that_reports_nothing_held_for_a_live_hold_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.releases("a", 10..15).left();

@@ -116,7 +116,7 @@ mod tests {
     use crate::verdict::Check::OneHolder;
 
     #[test]
-    fn a_force_ends_the_belief_in_its_fence_only() {
+    fn a_force_release_ends_only_the_hold_with_its_fence() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.forces(100..110, 1).forced(1);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn two_clients_that_believe_at_once_are_found() {
+    fn two_clients_that_both_believe_they_hold_the_lock_are_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.acquires("b", 500..510, 1_000).granted(2);
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_belief_within_a_long_one_is_found_behind_another_short_one() {
+    fn each_of_two_short_holds_within_a_long_hold_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 10_000).granted(1);
         story.renews("a", 20..25).granted((1, 10_000));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_belief_ends_with_the_request_to_release() {
+    fn a_client_stops_counting_as_holder_when_it_sends_its_release() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.releases("a", 100..200).unknown();
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_belief_ends_one_ttl_after_the_request_was_sent() {
+    fn a_client_stops_counting_as_holder_one_ttl_after_it_sent_the_request() {
         let mut story = Story::default();
         story.acquires("a", 0..600, 1_000).granted(1);
         story.acquires("b", 900..1_001, 1_000).granted(2);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shorter_ttl_shortens_a_belief_even_with_an_unknown_outcome() {
+    fn a_renewal_with_a_shorter_ttl_shortens_the_hold_even_with_an_unknown_outcome() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 10_000).granted(1);
         story.renews_for("a", 100..200, 500).unknown();
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_with_a_shorter_ttl_that_came_before_does_not_shorten_a_belief() {
+    fn a_superseded_renewal_with_a_shorter_ttl_does_not_shorten_the_hold() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 10_000).granted(1);
         story.renews_for("a", 100..200, 500).granted((1, 500));
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_that_may_differ_make_beliefs_shorter() {
+    fn clock_error_shortens_the_time_that_a_client_counts_as_holder() {
         let mut story = Story::default().with_clock_error_ppm(50_000);
         story.acquires("a", 0..5, 1_000).granted(1);
         story.acquires("b", 900..955, 1_000).granted(2);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_may_believe_at_once() {
+    fn readers_may_hold_concurrently() {
         let mut story = Story::default();
         story.reader("a", 0..5, 1_000).granted(1);
         story.reader("b", 100..110, 1_000).granted(2);
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_beside_a_writer_and_a_writer_beside_a_reader_are_found() {
+    fn overlapping_shared_and_exclusive_holds_are_found_in_either_order() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.reader("b", 100..110, 1_000).granted(2);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn two_writers_beside_each_other_are_found_on_a_lock_that_readers_use_too() {
+    fn two_concurrent_writers_are_found_on_a_lock_that_readers_also_use() {
         let mut story = Story::default();
         story.reader("a", 0..5, 100).granted(1);
         story.acquires("b", 500..505, 1_000).granted(2);
@@ -232,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_permit_too_many_is_found() {
+    fn exceeding_the_permit_limit_is_found() {
         let mut story = Story::default();
         story.takes((2, 5), "a", 0..5, 1_000).granted(1);
         story.takes((2, 5), "b", 10..15, 1_000).granted(2);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_shows_a_reader_beside_a_writer_or_a_permit_too_many_is_found() {
+    fn a_read_that_shows_a_reader_with_a_writer_or_too_many_permits_is_found() {
         let mut story = Story::default();
         story.reads(0..5).sees_shares(&[("a", 1, SHARED), ("b", 2, Share::All)]);
         story.assert_found(OneHolder, "conflicting holders");

@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_that_is_passed_over_by_one_of_its_node_is_found() {
+    fn a_waiter_overtaken_by_another_on_the_same_node_is_found() {
         let mut story = Story::default();
         queue_of_two(&mut story);
         story.waits("b", 100..6_000, 200, 9_000).granted(3);
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_whose_wait_ends_while_another_was_let_in_before_is_found() {
+    fn a_waiter_that_times_out_after_being_overtaken_is_found() {
         let mut story = Story::default();
         queue_of_two(&mut story);
         story.waits("b", 100..8_200, 200, 8_000).refused("wait_timeout");
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn waiters_that_are_served_in_turn_are_right() {
+    fn waiters_granted_in_queue_order_are_valid() {
         let mut story = Story::default();
         story.healthy(0);
         queue_of_two(&mut story);
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiter_that_hung_up_and_came_back_may_have_lost_its_place() {
+    fn a_waiter_that_reconnected_may_have_lost_its_place() {
         let mut story = Story::default();
         queue_of_two(&mut story);
         story.waits("b", 100..4_500, 200, 9_000).unknown();
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_of_one_node_that_were_granted_at_once_one_may_take_it_too_late() {
+    fn an_unobserved_fence_can_explain_an_apparent_overtake_on_one_node() {
         let tell = |other_fence| {
             let mut story = Story::default();
             queue_of_two(&mut story);
@@ -380,7 +380,7 @@ mod tests {
     }
 
     #[test]
-    fn a_large_request_that_small_ones_pass_until_its_wait_is_over_is_found() {
+    fn a_large_request_starved_by_small_ones_until_it_times_out_is_found() {
         let mut story = Story::default();
         story.healthy(0);
         story.takes((2, 5), "a", 1..5, 9_000).granted(1);

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_of_memory_is_looked_for_in_both_kinds_of_control_groups() {
+    fn the_memory_limit_is_located_in_cgroup_v1_and_v2() {
         let first = Some(("/sys/fs/cgroup/memory", "/a:b", "memory.limit_in_bytes"));
         assert_eq!(memory_cgroup("7:cpu,memory:/a:b"), first);
         assert_eq!(
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn this_process_was_started_a_moment_ago_whenever_it_is_asked() {
+    fn the_process_start_time_is_recent_and_stable() {
         let started_at = || process_stat().unwrap().started_at.unwrap();
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs_f64();
         assert!((now - 600.0..=now + 1.0).contains(&started_at()), "{} at {now}", started_at());

@@ -74,7 +74,7 @@ impl Client {
 }
 
 #[test]
-fn every_kind_of_lock_library_finds_a_lock_of_http_taken() {
+fn the_commands_of_every_lock_library_see_a_native_lock_as_held() {
     Client::new().gets(&[
         ("SET http token NX PX 1000", "_"),
         ("SETNX http token", ":0"),
@@ -93,7 +93,7 @@ fn every_kind_of_lock_library_finds_a_lock_of_http_taken() {
 }
 
 #[test]
-fn no_command_ends_or_changes_a_lock_of_http() {
+fn no_command_ends_or_changes_a_native_lock() {
     let mut client = Client::new();
     for line in
         ["DEL http", "UNLINK http", "DELEX http IFNE x", "EXPIRE http 0", "PEXPIRE http 5", "PERSIST http"]
@@ -121,7 +121,7 @@ fn no_command_ends_or_changes_a_lock_of_http() {
 }
 
 #[test]
-fn the_value_of_a_lock_of_http_is_no_token() {
+fn the_value_of_a_native_lock_cannot_release_or_overwrite_it() {
     let Client { mut draft, mut environment } = Client::new();
     let holdfast_redis::Reply::Bulk(value) = execute(&mut draft, &parts("GET http"), &mut environment) else {
         panic!("the key exists")
@@ -165,14 +165,14 @@ fn a_command_that_changes_nothing_writes_nothing() {
 }
 
 #[test]
-fn a_take_and_its_renewal_and_release_do_not_read_the_clock() {
+fn acquiring_renewing_and_releasing_a_redis_lock_need_no_read_index() {
     let mut client = Client::new();
     client.gets(&[("SET k a NX PX 900", "+OK"), ("PEXPIRE k 900", ":1"), ("DELEX k IFEQ a", ":1")]);
     assert!(!client.draft.needs_read_index());
 }
 
 #[test]
-fn only_a_write_after_a_look_is_a_take() {
+fn only_a_write_after_an_existence_check_creates_a_redis_lock() {
     let mut client = Client::new();
     for line in ["SET plain 1", "INCR counter", "HSET hash a 1", "SETNX lock 1", "EXISTS h", "HINCRBY h a 1"]
     {
@@ -184,7 +184,7 @@ fn only_a_write_after_a_look_is_a_take() {
 }
 
 #[test]
-fn an_absolute_time_is_by_the_wall_clock_but_in_a_script_by_cluster_time() {
+fn absolute_times_use_the_wall_clock_but_cluster_time_inside_a_script() {
     let mut client = Client::new();
     client.gets(&[("TIME", "*2 $1 2 $6 500000"), ("SET k a PXAT 9000700", "+OK"), ("PTTL k", ":700")]);
     client.in_script(&["PEXPIREAT k 2900"]);
@@ -199,7 +199,7 @@ fn a_select_in_a_script_ends_with_it() {
 }
 
 #[test]
-fn every_key_and_channel_of_a_command_needs_its_right() {
+fn every_key_and_channel_of_a_command_needs_permission() {
     let mut client = Client::new();
     client.gets(&[("MSET mine 1 readable 2 secret 3", "+OK")]);
     let before = client.draft.checkpoint();
@@ -222,7 +222,7 @@ fn every_key_and_channel_of_a_command_needs_its_right() {
 }
 
 #[test]
-fn a_flush_works_only_where_it_is_allowed_and_leaves_locks_of_http() {
+fn a_flush_works_only_where_it_is_allowed_and_keeps_native_locks() {
     let mut client = Client::new();
     client.gets(&[("SET k a", "+OK"), ("FLUSHDB ASYNC", "+OK"), ("EXISTS k http", ":1"), ("SET k a", "+OK")]);
     client.environment.may_flush = false;
@@ -231,7 +231,7 @@ fn a_flush_works_only_where_it_is_allowed_and_leaves_locks_of_http() {
 }
 
 #[test]
-fn a_command_that_meets_a_limit_half_way_has_no_effect() {
+fn a_command_that_hits_a_limit_midway_has_no_effect() {
     let mut client = Client::with_space(2_000);
     client.is_refused(&format!("MSET a 1 {} 2", "k".repeat(513)), "-ERR the key is 513 bytes long");
     client.is_refused(&format!("RPUSH l a b {}", "v".repeat(2_000)), "-OOM ");

@@ -32,7 +32,7 @@ fn a_line_break_in_an_error_cannot_begin_another_reply() {
 }
 
 #[test]
-fn an_integer_has_one_spelling() {
+fn only_the_canonical_form_of_an_integer_is_parsed() {
     for number in (0..64).flat_map(|shift| [i64::MIN >> shift, i64::MAX >> shift]) {
         assert_eq!(parse_integer(number.to_string().as_bytes()), Some(number));
     }
@@ -63,6 +63,6 @@ fn a_pattern_has_wildcards_classes_and_escapes() {
 }
 
 #[test]
-fn a_pattern_with_many_stars_ends() {
+fn matching_a_pattern_with_many_stars_terminates() {
     assert!(!glob_matches(format!("{}b", "a*".repeat(200)).as_bytes(), &[b'a'; 512]));
 }

@@ -102,7 +102,7 @@ fn broken_framing_ends_the_connection() {
 }
 
 #[test]
-fn nothing_of_an_http_request_is_a_command() {
+fn no_part_of_an_http_request_is_parsed_as_a_command() {
     for first_line in ["POST / HTTP/1.1", "GET /lock HTTP/1.1", "OPTIONS * HTTP/1.0", "PRI * HTTP/2.0"] {
         let request = format!("{first_line}\r\nHost: example\r\n\r\nDEL lock\r\n");
         assert_eq!(parse(request.as_bytes()), [Err(ParseError::Http)]);

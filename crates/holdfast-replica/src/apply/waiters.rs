@@ -343,7 +343,7 @@ mod tests {
     }
 
     #[test]
-    fn answered_calls_are_remembered_when_call_numbers_wrap() {
+    fn finished_calls_are_remembered_when_call_numbers_wrap() {
         let mut answered = AnsweredCalls::default();
         let last = u32::try_from(ANSWERED_MAX).unwrap();
         for ago in 0..last {
@@ -361,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_waiting_or_answered_call_keeps_its_grant() {
+    fn a_waiting_or_finished_call_keeps_its_grant() {
         assert_eq!(abandoned(Some(9), false), []);
         assert_eq!(abandoned(None, true), []);
     }

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_cannot_write_transfers_at_once_and_retries() {
+    fn a_leader_that_cannot_write_transfers_immediately_and_retries() {
         let mut watch = HealthTracker::default();
         let stuck = DiskHealth { is_stuck: true, sync_us: 0 };
         let leaves: Vec<_> =
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_much_better_disk_is_worth_a_change() {
+    fn only_a_much_faster_disk_justifies_a_leadership_transfer() {
         assert!(disk_health(10).is_better_than(disk_health(200)));
         assert!(!disk_health(150).is_better_than(disk_health(200)));
         assert!(!DiskHealth { is_stuck: true, sync_us: 1 }.is_better_than(disk_health(200)));

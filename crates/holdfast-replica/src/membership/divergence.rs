@@ -67,14 +67,14 @@ mod tests {
     const OWN: Commit = Commit { current_term: 5, term: 3, index: 69 };
 
     #[test]
-    fn entries_before_and_after_the_committed_one_prove_nothing() {
+    fn entries_consistent_with_the_committed_entry_do_not_prove_divergence() {
         for entry in [(1, 1), (3, 24), (3, 69), (3, 70), (5, 70)] {
             assert!(!contradicts(OWN, 5, entry), "{entry:?}");
         }
     }
 
     #[test]
-    fn an_entry_that_rules_out_the_committed_one_is_proof_unless_its_leader_is_outdated() {
+    fn a_contradicting_entry_proves_divergence_unless_its_leader_is_outdated() {
         for entry in [(4, 24), (4, 69), (2, 69), (2, 100)] {
             assert!(contradicts(OWN, 5, entry) && contradicts(OWN, 6, entry), "{entry:?}");
             assert!(!contradicts(OWN, 4, entry), "{entry:?}");

@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn only_lost_state_that_its_own_cluster_reports_bars_a_data_directory() {
+    fn a_data_directory_is_barred_only_when_its_own_cluster_reports_lost_state() {
         let lasting = Arc::new(LastingRefusals::default());
         let identity = PeerIdentity::new(Hello { cluster: Some(7), ..Hello::default() });
         let peering = Peering::new(Arc::new(identity), lasting.clone());

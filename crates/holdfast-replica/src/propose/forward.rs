@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn inconsistent_forwarded_answers_are_retried() {
+    fn long_forwarded_responses_are_limited_by_a_byte_budget() {
         let cycle = vec![LockName::new(&"x".repeat(LockName::LEN_MAX)).unwrap(); 1_024];
         let outcome = Err(Rejection::Deadlock { cycle });
         let mut left = LONG_ANSWERS_BYTES_MAX;

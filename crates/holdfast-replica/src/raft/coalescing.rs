@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_wanted_commit_index_is_sent_at_once_and_only_once() {
+    async fn a_requested_commit_index_is_sent_immediately_and_only_once() {
         let mut follower = follower();
         follower.openraft.send(request(None, 4)).unwrap();
         follower.pacing.request_commit_push(NODE, 4);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_request_is_sent_at_once() {
+    async fn the_last_request_is_sent_immediately() {
         let mut follower = follower();
         follower.openraft.send(request(None, 4)).unwrap();
         let (openraft, _) = mpsc::unbounded_channel();

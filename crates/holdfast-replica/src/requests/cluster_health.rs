@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn each_check_of_another_member_counts_as_its_row_says() {
+    fn a_failed_check_of_another_member_affects_health_according_to_its_severity() {
         for kind in CheckKind::ALL {
             let health = health_if_fails(kind.name(), &[2]);
             assert_eq!(CheckKind::named(kind.name()), Some(*kind));
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_that_fails_everywhere_is_told_once() {
+    fn a_check_that_fails_on_every_node_is_reported_once() {
         assert_eq!(
             health_if_fails("memory", &[1, 2, 3]).reasons,
             ["node 1 (also node 2, node 3): it is broken"]
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_check_of_a_newer_program_is_shown() {
+    fn an_unknown_check_from_a_newer_version_is_shown_as_a_hint() {
         assert_eq!(health_if_fails("future", &[3]).hints, ["node 3: it is broken"]);
     }
 }

@@ -254,7 +254,7 @@ async fn a_format_1_data_directory_is_served() {
 
 /// An older binary refuses the data directory after the cluster version was raised.
 #[tokio::test]
-async fn an_older_program_refuses_an_upgraded_data_directory() {
+async fn an_older_binary_rejects_an_upgraded_data_directory() {
     let disk = fixture_folder(|_, _| {}).await;
     let replica = start(&disk, range(1, 2)).await;
     eventually(PATIENCE, "the cluster is upgraded", async || {

@@ -30,7 +30,7 @@ async fn acquire_as_billing(node: &NodeReplica, lock: &str, key: u8) -> Result<O
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_policy_change_works_at_once_and_names_the_members_that_miss_it() {
+async fn a_policy_change_applies_immediately_and_reports_lagging_members() {
     let (machines, mut nodes) = three(VersionRange::SUPPORTED).await;
     assert!(nodes.iter().all(|node| node.status().cluster_version == VersionRange::SUPPORTED.newest));
     end(nodes.remove(2)).await;

@@ -32,7 +32,7 @@ async fn queue_len_is(node: &NodeReplica, len: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_takes_calls_and_the_queue_spans_nodes() {
+async fn every_node_accepts_calls_and_the_queue_spans_nodes() {
     let machines = Machines::of(3);
     let nodes = machines.start_all().await;
     let [a, b, c] = &nodes[..] else { unreachable!() };
@@ -49,7 +49,7 @@ async fn every_node_takes_calls_and_the_queue_spans_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_waiter_that_reconnects_at_once_keeps_its_place() {
+async fn a_waiter_that_reconnects_immediately_keeps_its_place() {
     let machines = Machines::of(3);
     let nodes = machines.start_all().await;
     // Covers the leader and both followers. Each attempt has its own token.
@@ -92,7 +92,7 @@ async fn concurrent_backups_are_limited() {
 
 // One thread, as on a two-core machine: the task that was woken last runs first.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn clients_that_were_answered_together_share_the_next_batch() {
+async fn clients_that_got_their_responses_together_share_the_next_batch() {
     let machines = Machines::of(1);
     let node = machines.start_all().await.remove(0);
     let before = node.status();

@@ -78,7 +78,7 @@ async fn clients_that_increment_one_key_at_all_nodes_get_each_number_once_and_in
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_hundred_takes_cost_one_proposal_a_node_and_refused_ones_none() {
+async fn a_hundred_redis_acquires_cost_one_proposal_per_node_and_refused_ones_cost_none() {
     let nodes = distant_cluster().await;
     let poll = || join_all(nodes.iter().cycle().take(100).map(|node| call(node, take)));
     let before = last_index(&nodes);
@@ -114,7 +114,7 @@ async fn an_increment_whose_reply_is_lost_counts_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_take_that_is_dropped_while_it_waits_for_a_leader_is_not_proposed() {
+async fn a_redis_acquire_dropped_while_it_waits_for_a_leader_is_not_proposed() {
     let nodes = cluster().await;
     nodes[1].port.is_cut_off.send_replace(true);
     advance(5_000).await;
@@ -127,7 +127,7 @@ async fn a_take_that_is_dropped_while_it_waits_for_a_leader_is_not_proposed() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_time_runs_on_while_the_log_stands_still() {
+async fn time_advances_without_new_log_entries() {
     let nodes = cluster().await;
     let (first, index) = (call(&nodes[1], Draft::now_unix_ms).await, last_index(&nodes));
     advance(300).await;
@@ -147,7 +147,7 @@ async fn the_time_of_an_idle_cluster_does_not_go_back_with_a_new_leader() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_whose_disk_is_full_reads_and_deletes_but_takes_nothing() {
+async fn a_follower_with_a_full_disk_reads_and_deletes_but_creates_no_redis_lock() {
     let nodes = cluster().await;
     nodes[1].disk.set_capacity(Some(0));
     for _ in 0..60 {
@@ -161,7 +161,7 @@ async fn a_follower_whose_disk_is_full_reads_and_deletes_but_takes_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn every_node_hears_a_message_once() {
+async fn every_node_receives_a_published_message_once() {
     let (nodes, heard) = (cluster().await, Arc::new(Mutex::new(Vec::new())));
     for node in &nodes {
         let heard = heard.clone();

@@ -36,7 +36,7 @@ pub(crate) async fn three(supported_versions: VersionRange) -> (Machines, Vec<No
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_old_or_absent_member_blocks_the_upgrade_for_good() {
+async fn an_old_or_absent_member_blocks_the_upgrade_until_it_is_removed() {
     let mut nodes = cluster_with(3, &[NEW, NEW, OLD, OLD], LogLimits::default()).await;
     nodes.sort_by_key(|node| node.replica.node_id());
     let [first, _, old, learner] = &nodes[..] else { unreachable!() };

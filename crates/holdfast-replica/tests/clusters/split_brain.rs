@@ -43,7 +43,7 @@ fn warning(node: &NodeReplica) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clusters_of_one_with_one_list_grant_nothing_new() {
+async fn single_node_clusters_with_the_same_member_list_grant_no_new_locks() {
     let machines = started_alone(3).await;
     let first = start(&machines, 1).await;
     hold(&first, "while the others are down").await;

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::support::{LONG, Listening, SOON, call, echo, peering, serving};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn concurrent_calls_on_one_connection_get_their_own_answers() {
+async fn concurrent_calls_on_one_connection_get_their_own_responses() {
     let listening = Listening::start(1, echo()).await;
     let transport = TcpTransport::new(peering(2));
     let calls = (0..1000).map(|n: u32| call(&transport, &listening.address, n.to_string()));
@@ -54,7 +54,7 @@ async fn a_body_at_the_limit_arrives_and_a_longer_one_is_not_sent() {
 }
 
 #[tokio::test]
-async fn an_answer_over_the_limit_fails_its_call_and_no_other() {
+async fn a_response_over_the_limit_fails_only_its_own_call() {
     let service = serving(|_, _, body| {
         let is_long = body == "long";
         async move { if is_long { vec![0; 4 * 1024 * 1024 + 1].into() } else { body } }.boxed()
@@ -96,7 +96,7 @@ async fn requests_start_in_call_order() {
 }
 
 #[tokio::test]
-async fn a_quick_answer_overtakes_a_slow_one() {
+async fn a_fast_response_overtakes_a_slow_one() {
     let release = Arc::new(Notify::new());
     let service = serving({
         let release = release.clone();
@@ -120,7 +120,7 @@ async fn a_quick_answer_overtakes_a_slow_one() {
 }
 
 #[tokio::test]
-async fn a_dropped_call_is_sent_all_the_same() {
+async fn a_dropped_call_is_still_sent() {
     let (seen, mut requests) = mpsc::unbounded_channel();
     let service = serving(move |_, _, body: Bytes| {
         seen.send(body.clone()).unwrap();

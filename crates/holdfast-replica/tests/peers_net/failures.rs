@@ -44,7 +44,7 @@ async fn call_until_answered(transport: &TcpTransport, to: &PeerAddress) {
 }
 
 #[tokio::test]
-async fn calls_fail_at_once_when_the_peer_dies_and_reach_its_successor() {
+async fn calls_fail_immediately_when_the_peer_dies_and_later_reach_its_successor() {
     let (service, mut requests) = silent();
     let listening = Listening::start(1, service).await;
     let transport = TcpTransport::new(peering(2));
@@ -103,7 +103,7 @@ async fn a_call_that_times_out_before_it_is_written_is_not_sent() {
 }
 
 #[tokio::test]
-async fn a_withdrawn_request_does_not_reach_a_peer_that_greets_late() {
+async fn a_timed_out_request_is_not_sent_after_a_late_handshake() {
     let (listener, address) = unread_listener().await;
     let transport = TcpTransport::new(peering(2));
     let short = Duration::from_millis(30);
@@ -135,7 +135,7 @@ async fn a_timeout_after_the_write_fails_only_its_own_call() {
 }
 
 #[tokio::test]
-async fn a_full_queue_turns_calls_away() {
+async fn a_full_queue_fails_new_calls_as_not_sent() {
     let (_listener, address) = unread_listener().await;
     let transport = TcpTransport::new(peering(2));
     let queued: Vec<_> = (0..QUEUE_LEN_MAX).map(|_| call(&transport, &address, "")).collect();

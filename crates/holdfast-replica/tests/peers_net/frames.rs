@@ -120,7 +120,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_neither_panic_nor_make_a_frame(bytes in proptest::collection::vec(any::<u8>(), 0..500)) {
+    fn arbitrary_bytes_neither_panic_nor_decode_as_a_frame(bytes in proptest::collection::vec(any::<u8>(), 0..500)) {
         let mut buf = BytesMut::from(&bytes[..]);
         prop_assert!(!matches!(frame::decode(&mut buf, BODY_LEN_MAX), Ok(Some(_))));
     }
@@ -142,7 +142,7 @@ proptest! {
     }
 
     #[test]
-    fn a_greeting_with_any_changed_byte_is_an_error(
+    fn a_handshake_with_any_changed_byte_is_an_error(
         opening in boots(),
         at in any::<prop::sample::Index>(),
         change in 1..=u8::MAX,
@@ -154,7 +154,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_are_no_greeting(bytes in proptest::collection::vec(any::<u8>(), 0..500)) {
+    fn arbitrary_bytes_do_not_decode_as_a_handshake(bytes in proptest::collection::vec(any::<u8>(), 0..500)) {
         prop_assert!(body_of(&bytes).is_none());
         // Garbage with a valid checksum must not cause a panic either.
         let _ = (Opening::decode(&bytes), Reply::decode(&bytes));

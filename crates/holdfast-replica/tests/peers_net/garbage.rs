@@ -39,7 +39,7 @@ async fn is_turned_away(bytes: &[u8], reason: RefusalReason) {
 }
 
 #[tokio::test]
-async fn a_connection_that_is_closed_without_a_byte_is_turned_away() {
+async fn a_connection_closed_before_its_first_byte_does_not_disturb_the_listener() {
     let listening = Listening::start(1, echo()).await;
     drop(TcpStream::connect(listening.socket_addr()).await.unwrap());
     still_serves(&listening).await;
@@ -47,29 +47,29 @@ async fn a_connection_that_is_closed_without_a_byte_is_turned_away() {
 }
 
 #[tokio::test]
-async fn a_silent_connection_is_turned_away() {
+async fn a_silent_connection_is_refused() {
     is_turned_away(b"", RefusalReason::Silent).await;
 }
 
 #[tokio::test]
-async fn half_a_greeting_is_turned_away() {
+async fn half_a_handshake_is_refused() {
     is_turned_away(&opening().encode()[..30], RefusalReason::Silent).await;
 }
 
 #[tokio::test]
-async fn an_http_request_is_turned_away() {
+async fn an_http_request_is_refused() {
     is_turned_away(b"GET / HTTP/1.1\r\nHost: peer\r\n\r\n", RefusalReason::Garbage).await;
     is_turned_away(b"POST /raft/append HTTP/1.1\r\nContent-Length: 0\r\n\r\n", RefusalReason::Garbage).await;
 }
 
 #[tokio::test]
-async fn random_bytes_are_turned_away() {
+async fn random_bytes_are_refused() {
     let bytes: Vec<u8> = (0..100_000).map(|_| rand::random()).collect();
     is_turned_away(&bytes, RefusalReason::Garbage).await;
 }
 
 #[tokio::test]
-async fn an_overlong_or_damaged_greeting_is_turned_away() {
+async fn an_overlong_or_damaged_handshake_is_refused() {
     is_turned_away(&[&MAGIC[..], &[0xff, 0xff]].concat(), RefusalReason::Garbage).await;
     let mut damaged = opening().encode().to_vec();
     damaged[20] ^= 1;
@@ -77,7 +77,7 @@ async fn an_overlong_or_damaged_greeting_is_turned_away() {
 }
 
 #[tokio::test]
-async fn a_greeting_of_nonsense_with_a_valid_checksum_is_turned_away() {
+async fn a_malformed_handshake_with_a_valid_checksum_is_refused() {
     let mut message = [&MAGIC[..], &[5, 0], b"hello"].concat();
     message.extend(crc32c::crc32c(&message).to_le_bytes());
     is_turned_away(&message, RefusalReason::Garbage).await;
@@ -144,7 +144,7 @@ async fn a_length_over_the_limit_ends_the_connection_before_the_rest_arrives() {
 }
 
 #[tokio::test]
-async fn an_unsolicited_answer_ends_the_connection() {
+async fn an_unsolicited_response_closes_the_connection() {
     let mut out = BytesMut::new();
     let answer = Frame { id: 1, kind: 1, role: FrameRole::Answer, body: "42".into() };
     frame::encode(&answer, &mut out);

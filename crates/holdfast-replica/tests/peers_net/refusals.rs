@@ -96,7 +96,7 @@ async fn a_node_that_was_removed_is_refused() {
 }
 
 #[tokio::test]
-async fn a_newer_version_range_that_includes_ours_is_accepted_with_ours() {
+async fn a_peer_with_a_wider_version_range_is_accepted_at_our_version() {
     let listening = Listening::start(1, echo()).await;
     let mut newer = opening();
     newer.hello.supported_versions = version_range(1, 9);
@@ -185,18 +185,18 @@ async fn clusters_form(callees: u128, callers: u128) -> Result<Bytes, CallError>
 }
 
 #[tokio::test]
-async fn nodes_that_formed_different_clusters_stop_talking() {
+async fn nodes_that_formed_different_clusters_disconnect() {
     let answer = clusters_form(7, 8).await;
     assert!(matches!(answer, Err(CallError::NotSent(text)) if text.contains("other_cluster")));
 }
 
 #[tokio::test]
-async fn nodes_that_formed_the_same_cluster_go_on_talking() {
+async fn nodes_that_formed_the_same_cluster_stay_connected() {
     assert_eq!(clusters_form(7, 7).await.unwrap(), "after");
 }
 
 #[tokio::test]
-async fn a_node_that_joins_keeps_the_connections_of_the_cluster_that_lets_it_in() {
+async fn a_joining_node_keeps_its_connections_to_the_cluster_that_admits_it() {
     let joining = identity(1, None);
     let (service, mut requests) = silent();
     let joiner = Peering::new(joining.clone(), Arc::new(|_: &Hello| Ok(())));
@@ -213,7 +213,7 @@ async fn a_node_that_joins_keeps_the_connections_of_the_cluster_that_lets_it_in(
 }
 
 #[tokio::test]
-async fn a_member_refuses_a_node_without_a_cluster_and_says_how_to_get_in() {
+async fn a_member_refuses_a_node_without_a_cluster_and_suggests_the_join_flag() {
     is_refused(RefusalReason::NoCluster, |opening| opening.hello.cluster = None).await;
     let listening = Listening::start(1, echo()).await;
     let empty = TcpTransport::new(Peering::new(identity(2, None), Arc::new(|_: &Hello| Ok(()))));
@@ -224,7 +224,7 @@ async fn a_member_refuses_a_node_without_a_cluster_and_says_how_to_get_in() {
 }
 
 #[tokio::test]
-async fn a_node_without_a_cluster_takes_entries_of_one_cluster_only() {
+async fn a_node_without_a_cluster_accepts_entries_from_one_cluster_only() {
     let joiner = Peering::new(identity(1, None), Arc::new(|_: &Hello| Ok(())));
     let listening = Listening::start_as(1, joiner, echo()).await;
     assert_eq!(call(&TcpTransport::new(peering(2)), &listening.address, "entries").await.unwrap(), "entries");
@@ -275,7 +275,7 @@ async fn nodes_of_two_clusters_exchange_their_ancestry() {
 }
 
 #[tokio::test]
-async fn a_node_belongs_to_one_cluster_for_ever() {
+async fn a_nodes_cluster_id_cannot_change_once_set() {
     let node = identity(1, None);
     node.set_cluster(7).unwrap();
     node.set_cluster(7).unwrap();

@@ -32,7 +32,7 @@ async fn pair(
 }
 
 #[tokio::test]
-async fn nodes_connect_unless_one_requires_tls_and_the_other_lacks_it() {
+async fn nodes_connect_unless_one_requires_tls_and_the_other_has_none() {
     let (folder, modes) = (folder(), [None, Some(Both), Some(Only)]);
     for case in modes.into_iter().flat_map(|dials| modes.map(|listens| (dials, listens))) {
         let (transport, node) = pair((&folder, case.0), (&folder, case.1)).await;

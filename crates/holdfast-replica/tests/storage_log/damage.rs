@@ -30,7 +30,7 @@ fn opens_trimmed(disk: &Arc<MemoryDisk>, written: &Model, is_torn: bool) {
 }
 
 #[test]
-fn a_tail_cut_by_1_to_200_bytes_is_trimmed_and_the_log_goes_on() {
+fn a_tail_cut_by_1_to_200_bytes_is_trimmed_and_the_log_continues() {
     let (disk, written) = filled();
     let (file, len) = newest(&*disk);
     let starts = record_starts(&*disk, &file);
@@ -42,7 +42,7 @@ fn a_tail_cut_by_1_to_200_bytes_is_trimmed_and_the_log_goes_on() {
 }
 
 #[test]
-fn a_tail_of_1_to_200_zeros_is_trimmed_and_the_log_goes_on() {
+fn a_tail_of_1_to_200_zeros_is_trimmed_and_the_log_continues() {
     let (disk, written) = filled();
     let (file, len) = newest(&*disk);
     let starts = record_starts(&*disk, &file);
@@ -145,7 +145,7 @@ fn a_missing_segment_is_refused_unless_it_was_the_last() {
 }
 
 #[test]
-fn a_cut_or_zeros_in_an_older_segment_are_refused() {
+fn a_truncated_or_zeroed_tail_in_an_older_segment_is_reported_as_damage() {
     let (disk, _) = filled();
     let file = &segments(&disk)[1];
     let len = usize::try_from(disk.len(file).unwrap()).unwrap();

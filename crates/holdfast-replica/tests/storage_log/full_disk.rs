@@ -40,7 +40,7 @@ fn fill(log: &Log) -> (Model, Model, Completion) {
 }
 
 #[test]
-fn a_log_goes_on_where_it_was_once_there_is_room() {
+fn a_log_resumes_pending_writes_once_the_disk_has_space() {
     for capacity in 600..2_600 {
         let disk = Arc::new(MemoryDisk::new());
         let (log, _) = open(&disk);

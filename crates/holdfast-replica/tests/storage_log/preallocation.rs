@@ -59,7 +59,7 @@ impl RunningLog {
 }
 
 #[tokio::test]
-async fn from_64_kib_on_few_fsyncs_of_short_entries_change_the_length() {
+async fn above_64_kib_short_appends_rarely_change_the_file_length() {
     for (start, changes_max) in [(64 << 10, 4), (1 << 20, 1)] {
         let running = RunningLog::with_entry(start).await;
         let mut lengths = Vec::new();

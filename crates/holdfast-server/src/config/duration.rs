@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn fuzzing_with_all_short_texts_finds_no_panic_and_no_lost_part() {
+    fn parsing_fuzzed_durations_never_panics_or_drops_a_component() {
         const PIECES: [&str; 9] = ["", "0", "15", "99999999999999999999", ".", "m", "s", "d", "é"];
         for number in 0..PIECES.len().pow(5) {
             let pieces = (0..5).map(|place| PIECES[number / PIECES.len().pow(place) % PIECES.len()]);

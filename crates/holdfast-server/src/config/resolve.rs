@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_goes_before_the_file_and_the_file_before_the_default() {
+    fn a_flag_overrides_the_file_and_the_file_overrides_the_default() {
         let flags = ServeOptions { listen: text("127.0.0.1:1"), log_level: text(""), ..Default::default() };
         let file = ServeOptions::from_toml(
             "node_id = 3\nlisten = \"127.0.0.1:2\"\nlog_level = \"debug\"\ndata_dir = \"/x\"\n",
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_outside_its_limits_is_refused_with_them() {
+    fn an_invalid_option_is_rejected_by_name() {
         let refusals = [
             (ServeOptions { node_id: Some(0), ..Default::default() }, "node_id"),
             (ServeOptions { listen: text("7101"), ..Default::default() }, "listen"),
@@ -402,13 +402,13 @@ mod tests {
     }
 
     #[test]
-    fn hosts_of_pages_are_a_list() {
+    fn page_hosts_are_parsed_as_a_comma_separated_list() {
         let options = ServeOptions { page_hosts: text("a.example, B.example,"), ..Default::default() };
         assert_eq!(options.merge(required()).resolve().unwrap().page_hosts, ["a.example", "B.example"]);
     }
 
     #[test]
-    fn the_longest_election_timeout_follows_the_shortest() {
+    fn the_maximum_election_timeout_defaults_to_twice_the_minimum() {
         let options = ServeOptions { election_timeout: text("1s"), ..Default::default() };
         let timing = options.merge(required()).resolve().unwrap().timing;
         assert_eq!((timing.election_min_ms, timing.election_max_ms), (1_000, 2_000));

@@ -60,7 +60,7 @@ mod tests {
     use crate::config::ServeOptions;
 
     #[test]
-    fn a_wrong_option_is_named_and_never_leaves_the_node_plain() {
+    fn an_invalid_tls_option_is_reported_and_never_falls_back_to_plaintext() {
         for (line, key) in [
             ("tls = 'only'", "certs"),
             ("tls = 'on'", "tls"),

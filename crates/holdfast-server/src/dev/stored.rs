@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_starts_again_only_as_it_was_started_first() {
+    fn a_dev_cluster_restarts_only_with_its_original_nodes_and_ports() {
         let folder = tempfile::tempdir().unwrap();
         let first = PortLayout { nodes: 3, base_port: 7301 };
         first.check(folder.path()).unwrap();

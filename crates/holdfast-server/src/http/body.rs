@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn json_under_curls_default_type_is_taken_from_programs_alone() {
+    fn json_with_curls_default_content_type_is_accepted_except_from_browsers() {
         const FORM: &str = "application/x-www-form-urlencoded";
         let headers = |more: &[(&'static str, &'static str)]| {
             let all = [("content-type", FORM)].iter().chain(more);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_body_that_announces_too_much_is_refused_unread() {
+    fn an_oversized_content_length_is_rejected_without_reading_the_body() {
         let headers = |len: u64| HeaderMap::from_iter([(CONTENT_LENGTH, HeaderValue::from(len))]);
         assert!(check_content_length(&headers(65_536), 65_536).is_ok());
         assert_eq!(check_content_length(&headers(65_537), 65_536).unwrap_err().code(), ErrorCode::TooLarge);

@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn two_keys_prove_nothing() {
+    fn two_authorization_headers_are_malformed() {
         assert_eq!(taken(&["Bearer hfk_1", "Bearer hfk_2"], Schemes::Bearer), Authorization::Malformed);
     }
 

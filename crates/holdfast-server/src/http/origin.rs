@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_the_node_itself_is_served() {
+    fn a_request_from_the_nodes_own_origin_is_allowed() {
         for (origin, host) in [
             ("http://127.0.0.1:7101", "127.0.0.1:7101"),
             ("http://[::1]:7101", "[::1]:7101"),
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_of_anybody_else_is_refused() {
+    fn a_request_from_a_foreign_origin_is_rejected() {
         for (origin, host) in [
             ("http://evil.example", "127.0.0.1:7101"),
             ("null", "127.0.0.1:7101"),
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_browsers_read_over_loopback_has_to_name_this_machine() {
+    fn a_browser_request_over_loopback_needs_a_host_header_of_this_machine() {
         for host in [
             "localhost:7101",
             "127.0.0.1",
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn programs_behind_a_local_proxy_are_served_under_any_host() {
+    fn non_browser_clients_behind_a_local_proxy_may_use_any_host() {
         let is_served =
             |more: &[(&str, &str)]| check(Side::Local, &[&[("host", "locks.corp.example")], more].concat());
         assert!(is_served(&[]) && is_served(&[("user-agent", "curl/8.5.0")]));

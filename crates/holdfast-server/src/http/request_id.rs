@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_is_no_use_in_a_log_is_not_taken() {
+    fn an_empty_overlong_or_unprintable_request_id_is_ignored() {
         let ids = RequestIds::new(7);
         for id in [&b""[..], &[b'x'; 129], b"a\tb", "é".as_bytes()] {
             assert_eq!(ids.given(&with(id)), None);
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_are_counted() {
+    fn generated_request_ids_are_sequential() {
         let ids = RequestIds::new(0xab);
         assert_eq!(ids.make(), "000000ab-1");
         ids.next.store(0xf, Ordering::Relaxed);

@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wait_is_no_slowness() {
+    fn time_spent_waiting_does_not_make_a_request_slow() {
         let log = RequestLog::new(Duration::from_secs(1));
         let steps = [
             step(StepKind::Commit, 4),
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_work_that_took_longest_is_named() {
+    fn the_slowest_step_of_a_request_is_reported() {
         let commit = [step(StepKind::Commit, 1_400), step(StepKind::Propose, 1_500)];
         assert_eq!(spent_on(&commit), Some("commit"));
         let leaderless = [step(StepKind::Commit, 4), step(StepKind::Propose, 1_500)];
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storm_of_slow_requests_is_a_few_lines_and_a_count() {
+    fn a_burst_of_slow_requests_logs_a_few_lines_and_a_suppressed_count() {
         let log = RequestLog::new(Duration::from_millis(1));
         let begun = Instant::now();
         let logged = (0..1_000).filter(|_| log.may_log(begun)).count() as u64;
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_is_told_also_if_the_next_window_begins_with_a_line() {
+    fn the_suppressed_count_is_reported_even_if_the_next_window_starts_with_a_line() {
         let log = RequestLog::new(Duration::from_millis(1));
         let begun = Instant::now();
         assert_eq!((0..=LINES_MAX).filter(|_| !log.may_log(begun)).count(), 1);

@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_take_half_of_the_memory_at_most() {
+    fn connection_limits_use_at_most_half_of_the_memory() {
         let gib = ConnectionLimits::within(Some(1 << 30), Some(1 << 30), None);
         assert_eq!(gib, ConnectionLimits { connections: 65_536, waiting: 21_845 });
         let tls = ConnectionLimits::within(Some(1 << 30), Some(1 << 30), Some(TlsMode::Only));

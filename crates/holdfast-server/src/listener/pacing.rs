@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn another_task_runs_long_before_all_costly_connections_have_had_their_step() {
+    async fn costly_connections_do_not_starve_other_tasks() {
         const CONNECTIONS: usize = 100;
         let pacing = Arc::<Pacing>::default();
         let second_steps = Arc::<AtomicUsize>::default();

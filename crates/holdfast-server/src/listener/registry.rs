@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn idle_connections_go_first_then_those_that_were_in_use_and_never_those_with_a_request() {
+    async fn idle_connections_are_evicted_unused_first_and_never_during_a_request() {
         let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
         let busy = open(&registry, &mut tasks);
         let _request = busy.begin();
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_connection_is_not_evicted_at_once() {
+    async fn a_new_connection_is_not_evicted_during_its_grace_period() {
         let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
         let _state = open(&registry, &mut tasks);
         assert_eq!(registry.evict(1), 0);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn connections_without_a_request_are_cut_after_their_time() {
+    async fn connections_without_a_request_are_closed_after_the_idle_timeout() {
         let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
         let idle: Vec<_> = (0..1_000).map(|_| open(&registry, &mut tasks)).collect();
         assert_eq!(closed_within(&registry, IDLE_TIMEOUT - Duration::from_secs(1)).await, 0);

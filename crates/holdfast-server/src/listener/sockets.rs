@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_address_is_that_one_alone() {
+    async fn a_specific_address_binds_only_that_address() {
         let (client, extra_client) = bind_all("127.0.0.1:0").unwrap();
         assert!(extra_client.is_empty());
         let port = client.local_addr().unwrap().port();
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_that_is_taken_is_refused_by_its_name() {
+    fn a_port_in_use_fails_with_its_address() {
         let taken = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = format!("localhost:{}", taken.local_addr().unwrap().port());
         assert!(bind_all(&addr).unwrap_err().to_string().contains(&addr));

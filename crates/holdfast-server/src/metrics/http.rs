@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_counted_by_route_and_code() {
+    fn responses_are_counted_by_route_and_code() {
         let metrics = HttpMetrics::default();
         for code in ErrorCode::ALL {
             metrics

@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_nodes_numbers_have_names_as_prometheus_wants_them() {
+    fn node_metrics_are_exported_with_prometheus_style_names() {
         let sync = LatencyHistogram::default();
         sync.count_span(Duration::from_millis(1_500));
         let mut status = NodeStatus {

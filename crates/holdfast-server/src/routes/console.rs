@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn the_console_has_words_for_every_way_in_which_a_hold_or_a_wait_ends() {
+    fn the_console_has_a_label_for_every_end_cause() {
         for cause in holdfast_core::Cause::ALL {
             let entry = format!("\n    {}: '", cause.as_str());
             assert!(SCRIPTS.iter().any(|(_, text)| text.contains(&entry)), "{cause:?}");

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_is_three_lines_and_an_empty_one() {
+    fn an_event_is_encoded_as_event_id_and_data_lines_and_a_blank_line() {
         let reset = Update::Reset(EventReset { event: "reset".into(), seq: 7, reason: "too old".into() });
         let text = "event: reset\nid: 7\ndata: {\"event\":\"reset\",\"seq\":7,\"reason\":\"too old\"}\n\n";
         assert_eq!(encode(reset, |_| None), text.as_bytes());

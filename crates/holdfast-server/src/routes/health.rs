@@ -217,14 +217,14 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_closes_is_not_running() {
+    fn a_node_that_is_shutting_down_fails_its_first_check() {
         let (checks, _) = Findings::of(checks(), warnings(), true).into_parts();
         assert_eq!((checks[0].ok, checks[0].detail.as_str()), (false, "the node is shutting down"));
         assert_eq!(checks[2].detail, "no leader is elected; none heard of for 3 s");
     }
 
     #[test]
-    fn only_whoever_accepts_json_by_name_gets_it() {
+    fn json_is_returned_only_if_the_accept_header_lists_it_explicitly() {
         let accepted_format = |accept: &'static str| {
             accepted_format(&HeaderMap::from_iter([(
                 ACCEPT,

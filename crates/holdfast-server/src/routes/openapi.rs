@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reference_leads_somewhere() {
+    fn every_schema_reference_resolves() {
         let text = description().to_string();
         let api = description();
         for target in text.split("\"#/components/schemas/").skip(1) {

@@ -87,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_crowd_is_bounded_named_by_urgency_and_forgotten() {
+    fn expiring_clients_are_bounded_listed_soonest_first_and_later_forgotten() {
         let clients = ExpiringClients::default();
         let now = SystemTime::now();
         for number in 0..2_000 {

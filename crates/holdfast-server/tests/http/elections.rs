@@ -94,7 +94,7 @@ async fn an_election_is_the_lock_of_that_name_and_its_value_the_metadata() {
 }
 
 #[tokio::test]
-async fn a_campaign_without_a_value_has_null() {
+async fn a_campaign_value_defaults_to_null() {
     let service = Service::start().await;
     assert_eq!(service.call("POST", &path("campaign"), None).await.ok()["value"], Value::Null);
     assert_eq!(election(&service).await["leader"]["value"], Value::Null);
@@ -102,7 +102,7 @@ async fn a_campaign_without_a_value_has_null() {
 }
 
 #[tokio::test]
-async fn repeated_campaigns_and_proclaims_are_idempotent() {
+async fn retried_campaigns_and_proclaims_are_idempotent() {
     let service = Service::start().await;
     let lead = leads(&service, 'a', json!(1)).await;
     for _ in 0..2 {
@@ -124,7 +124,7 @@ async fn repeated_campaigns_and_proclaims_are_idempotent() {
 }
 
 #[tokio::test]
-async fn a_hand_over_skips_the_queue_and_answers_both_sides() {
+async fn a_hand_over_skips_the_queue_and_responds_to_both_sides() {
     let service = Service::start().await;
     let lead = leads(&service, 'a', Value::Null).await;
     let _front = waits(&service, 'b', 1).await;

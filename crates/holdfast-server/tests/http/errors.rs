@@ -25,7 +25,7 @@ async fn a_busy_lock_names_its_holder_and_retry_after() {
 }
 
 #[tokio::test]
-async fn a_repeated_acquire_is_idempotent_unless_its_parameters_differ() {
+async fn a_retried_acquire_is_idempotent_unless_its_parameters_differ() {
     let service = Service::start().await;
     let body = json!({"token": token('a'), "owner": "alice", "metadata": {"b": 1, "a": [2]}});
     let first = service.post("/v1/locks/x/acquire", body.clone()).await.ok();

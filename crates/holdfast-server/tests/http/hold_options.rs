@@ -47,7 +47,7 @@ async fn a_delay_after_a_loss_is_reported_and_ends_in_time() {
 }
 
 #[tokio::test]
-async fn why_names_the_minimum_hold_of_a_released_lock() {
+async fn why_reports_the_minimum_hold_of_a_released_lock() {
     let service = Service::start().await;
     acquire(&service, 'a', json!({"min_hold_ms": PERIOD_MS})).await.ok();
     release(&service, 'a', json!({})).await.ok();

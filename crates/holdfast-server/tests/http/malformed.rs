@@ -234,7 +234,7 @@ async fn a_wrong_method_is_refused_with_the_allow_header() {
 }
 
 #[tokio::test]
-async fn head_and_options_are_answered_without_a_body() {
+async fn head_and_options_responses_have_no_body() {
     let service = Service::start().await;
     let get = service.get("/v1/locks/x").await;
     let head = service.call("HEAD", "/v1/locks/x", None).await;
@@ -280,7 +280,7 @@ async fn an_unknown_path_and_an_unknown_parameter_are_refused() {
 }
 
 #[tokio::test]
-async fn expect_100_continue_is_answered() {
+async fn expect_100_continue_gets_an_interim_response() {
     let service = Service::start().await;
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     let head = "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nConnection: close\r\nExpect: 100-continue\r\n\

@@ -81,7 +81,7 @@ async fn the_first_busy_lock_is_named_and_nothing_is_taken() {
 }
 
 #[tokio::test]
-async fn a_waiter_for_many_locks_is_granted_all_at_any_node() {
+async fn a_multi_lock_waiter_at_any_node_is_granted_all_its_locks() {
     let service = Service::start_nodes(3).await;
     for lock in ["a", "b"] {
         service.post(&format!("/v1/locks/{lock}/acquire"), json!({"token": token('x')})).await.ok();

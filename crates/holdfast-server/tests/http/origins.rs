@@ -30,7 +30,7 @@ async fn status(service: &Service, method: &str, path: &str, headers: &str) -> u
 }
 
 #[tokio::test]
-async fn every_route_refuses_a_foreign_origin_and_serves_programs() {
+async fn every_route_rejects_a_foreign_origin_and_serves_non_browser_clients() {
     let service = Service::start().await;
     let host = service.addr().to_owned();
     let operations = operations(&service.get("/openapi.json").await.ok());

@@ -53,7 +53,7 @@ async fn a_session_is_opened_renewed_shown_and_ended() {
 }
 
 #[tokio::test]
-async fn a_waiter_is_told_at_once_that_its_session_has_ended() {
+async fn a_waiter_is_notified_immediately_when_its_session_ends() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 60_000).await);
     service.post("/v1/locks/x/acquire", json!({"token": token('b')})).await.ok();
@@ -68,7 +68,7 @@ async fn a_waiter_is_told_at_once_that_its_session_has_ended() {
 }
 
 #[tokio::test]
-async fn a_waiter_is_told_at_once_that_its_session_has_expired() {
+async fn a_waiter_is_notified_immediately_when_its_session_expires() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 300).await);
     service.post("/v1/locks/x/acquire", json!({"token": token('b')})).await.ok();
@@ -189,7 +189,7 @@ async fn leadership_in_a_session_ends_with_the_session() {
 }
 
 #[tokio::test]
-async fn many_locks_refuse_a_session() {
+async fn a_multi_lock_acquire_rejects_a_session() {
     let service = Service::start().await;
     let id = id_of(&open(&service, 'a', 60_000).await);
     let many = in_session(&id, 'a', json!({"locks": [{"name": "x"}]}));

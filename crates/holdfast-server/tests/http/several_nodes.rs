@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use crate::client::{Service, addr_of, call, raw, token};
 
 #[tokio::test]
-async fn every_node_serves_every_call_with_the_same_answers() {
+async fn every_node_serves_every_request_with_the_same_responses() {
     let service = Service::start_nodes(3).await;
     for url in service.cluster.urls() {
         let addr = addr_of(url);

@@ -31,7 +31,7 @@ async fn grants_renewals_listings_and_the_history_show_slots() {
 }
 
 #[tokio::test]
-async fn a_very_large_hold_occupies_slots_that_answers_leave_out() {
+async fn a_very_large_hold_occupies_slots_that_responses_omit() {
     let service = Service::start().await;
     let len = |hold: &Value| hold["slots"].as_array().map(Vec::len);
     assert_eq!(len(&acquire(&service, 'a', SLOTS_LISTED_MAX).await), Some(SLOTS_LISTED_MAX));

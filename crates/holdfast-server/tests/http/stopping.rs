@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use crate::client::{Reply, Service, request, token};
 
 #[tokio::test]
-async fn a_waiter_gets_an_answer_at_shutdown() {
+async fn a_waiter_gets_a_response_at_shutdown() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();

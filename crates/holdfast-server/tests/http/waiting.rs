@@ -76,7 +76,7 @@ async fn a_waiter_that_is_released_is_told_so_and_leaves_the_queue() {
 }
 
 #[tokio::test]
-async fn waiters_take_no_thread_each() {
+async fn waiters_do_not_need_a_thread_each() {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let before = std::fs::read_dir("/proc/self/task").unwrap().count();

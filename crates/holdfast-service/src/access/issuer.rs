@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_key_works_at_once_and_a_withdrawn_one_ends_within_the_interval() {
+    async fn a_new_key_works_immediately_and_a_withdrawn_key_expires_within_the_refresh_interval() {
         let (old, new) = (SigningKey::new("old"), SigningKey::new("new"));
         with_issuer(&old, async |issuer, source| {
             source.publish(Some(&[&old, &new]));
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn tokens_of_unknown_keys_cause_one_load_in_each_pause() {
+    async fn tokens_with_unknown_keys_trigger_at_most_one_key_fetch_per_cooldown() {
         with_issuer(&SigningKey::new("known"), async |issuer, source| {
             let unknown = token(&SigningKey::new("unknown"));
             let begun = Instant::now();
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_key_is_not_refused_in_the_pause_after_a_token_of_a_dropped_one() {
+    async fn a_new_key_is_undecided_rather_than_rejected_during_the_fetch_cooldown() {
         let [known, dropped, new] = ["known", "dropped", "new"].map(SigningKey::new);
         with_issuer(&known, async |issuer, source| {
             assert_eq!(issuer.signer_of(&token(&dropped)).await.err(), Some(NoSigner::Unknown));

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewals_margin_is_a_part_of_the_ttl() {
+    fn the_renewal_margin_is_recorded_as_a_fraction_of_the_ttl() {
         let metrics = metrics();
         metrics.renewed("jobs/1", Some(666));
         metrics.renewed("jobs/1", Some(40));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clusters_numbers_are_shown_by_group() {
+    fn cluster_wide_lock_metrics_are_exported_by_group() {
         let group = PrefixMetrics {
             group: "jobs/".into(),
             endings: vec![(Cause::Expired, 3)],

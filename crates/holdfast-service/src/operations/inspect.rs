@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn why_tells_a_healthy_once_run_from_one_past_its_period() {
+    fn why_distinguishes_a_healthy_once_run_from_a_run_past_its_period() {
         let healthy = Demand { waiters: 1, once_standby: 1, ..Demand::default() };
         assert!(once_sentence(&healthy).unwrap().contains("1 waiter is on standby"));
         let late = Demand { waiters: 1, is_past_period: true, ..Demand::default() };
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn why_names_refusals_once_they_make_the_lock_stuck() {
+    fn why_reports_refusals_only_when_they_make_the_lock_stuck() {
         let after = |no_progress_ms| {
             refusals_sentence(&Demand { refused_during_hold: 10, no_progress_ms, ..Demand::default() })
         };

@@ -219,14 +219,14 @@ mod tests {
     }
 
     #[test]
-    fn a_description_that_is_too_long_is_kept_without_its_long_texts() {
+    fn oversized_lock_info_is_stored_without_its_long_fields() {
         assert!(metadata_of(info(10)).unwrap().as_json().contains("pppppppppp"));
         let short = metadata_of(info(2_000)).unwrap();
         assert!(is_info(&short) && short.as_json().contains("olga@laptop"), "{short:?}");
     }
 
     #[test]
-    fn an_id_of_any_form_makes_a_token_of_its_own() {
+    fn each_non_empty_lock_id_maps_to_its_own_token() {
         let token = |id: &str| token_of(json!({ "ID": id }).as_object().unwrap());
         assert_eq!(token("a"), token("a"));
         assert_ne!(token("a"), token("b"));

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn large_reads_begin_one_after_the_other_or_are_refused_and_smaller_ones_pass() {
+    async fn large_reads_are_paced_or_rejected_and_small_reads_are_not_delayed() {
         let reads = LargeReads::default();
         let begun = Instant::now();
         let start_ms = async |rows| reads.wait(rows).await.ok().map(|()| begun.elapsed().as_millis());

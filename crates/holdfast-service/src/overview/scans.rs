@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_result_is_shared_for_nine_times_the_length_of_its_scan() {
+    async fn a_result_is_cached_for_nine_times_the_duration_of_its_scan() {
         let (scans, step) = (Scans::default(), Duration::from_millis(100));
         let ((begin, begun), (end, ended)) = (tokio::sync::oneshot::channel(), std::sync::mpsc::channel());
         let slow = scans.shared("a", move |_| (begin.send(()).unwrap(), ended.recv().unwrap()).1);

@@ -169,7 +169,7 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn refusals_at_many_plain_keys_hide_no_poller_of_a_lock() {
+    async fn refusals_at_many_plain_keys_do_not_hide_a_locks_poller() {
         let pollers = Pollers::default();
         let owner = Owner::new("a").unwrap();
         let refuse = |name: &str, blocker| {

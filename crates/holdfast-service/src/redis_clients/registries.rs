@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_a_call_that_sleeps_counts() {
+    async fn only_a_call_that_blocks_counts_as_a_waiter() {
         for (call, bursts, waiting_ms) in [
             ("lock", &[2, 2][..], Some(10_000)),
             ("tryLock without a wait", &[1, 1], None),
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_forced_end_wakes_only_a_registry_that_the_lock_has_refused() {
+    async fn a_force_release_wakes_only_a_registry_that_was_refused_the_lock() {
         for (name, takes, messages) in [("app", 2, 1), ("app", 0, 0), ("ap", 2, 0)] {
             let (registries, _registry) = after_bursts(name, &[takes]).await;
             assert_eq!(registries.release_messages(&[key().display_name()].into()).len(), messages);

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signal_names_the_locks_whose_release_sends_it() {
+    fn a_release_signal_maps_to_the_locks_that_send_it() {
         assert_eq!(locks(Listen::Pop, "lock-signal:a:b"), ["lock:a:b"]);
         assert_eq!(locks(Listen::Channel, "redisson_lock__channel:{a}"), ["a", "{a}"]);
         assert_eq!(locks(Listen::Channel, "redisson_lock__channel:{a}:b"), ["{a}:b"]);
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_similar_name_is_no_signal() {
+    fn a_similar_name_is_not_a_release_signal() {
         for (listen, name) in [
             (Listen::Pop, "queue:report"),
             (Listen::Pop, "redisson_lock__channel:{a}"),

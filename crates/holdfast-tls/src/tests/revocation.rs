@@ -202,7 +202,7 @@ fn a_revocation_includes_the_certificates_that_renewals_have_replaced() {
 }
 
 #[test]
-fn a_deleted_list_of_the_ca_is_rebuilt_from_the_copies_in_its_folders() {
+fn a_deleted_revocation_list_is_rebuilt_from_the_copies_in_issued_directories() {
     let ca = Ca::new();
     let [first, second] = ["first", "second"].map(|name| ca.issue(Subject::client(name)));
     ca.1.revoke(&first).unwrap();

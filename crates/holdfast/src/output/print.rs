@@ -514,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn a_released_place_in_the_queue_is_no_released_hold() {
+    fn releasing_a_waiter_prints_that_it_left_the_queue() {
         let queued =
             Released { name: "db".into(), fence: None, released: true, effective_in_ms: None, done: false };
         assert_eq!(released(&queued), "left the queue of db");

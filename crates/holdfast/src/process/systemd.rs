@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn without_a_watchdog_life_is_not_asked_for() {
+    async fn liveness_is_not_checked_without_a_watchdog() {
         let (manager, receiver) = manager(None);
         run_reporting(&manager, WATCHDOG, || "serving".into(), async || panic!("nobody wants to know")).await;
         assert_eq!(received(&receiver).len(), 1);

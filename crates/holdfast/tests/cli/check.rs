@@ -28,7 +28,7 @@ async fn the_history_of_a_healthy_cluster_is_clean() {
 }
 
 #[tokio::test]
-async fn a_violation_is_shown_on_a_time_line_and_drawn() {
+async fn a_violation_is_shown_as_a_text_timeline_and_in_the_html_report() {
     let notes = Notes::new();
     let page = notes.path("page.html");
     let options = ["--html", page.to_str().unwrap()];
@@ -41,7 +41,7 @@ async fn a_violation_is_shown_on_a_time_line_and_drawn() {
 }
 
 #[tokio::test]
-async fn check_finds_an_answered_grant_that_was_taken_back() {
+async fn check_finds_a_delivered_grant_that_was_taken_back() {
     let (status, stdout, _) = checked(&history("told-and-taken-back.jsonl"), &[]).await;
     assert_eq!(status, 1);
     assert!(stdout.contains("one attempt was granted twice, with fences 34 and 40"), "{stdout}");
@@ -122,7 +122,7 @@ async fn check_fails_a_service_without_mutual_exclusion() {
 }
 
 #[tokio::test]
-async fn a_service_that_says_nothing_of_use_is_accused_of_nothing() {
+async fn a_service_that_returns_only_gateway_errors_causes_no_violation() {
     let notes = Notes::new();
     let fake = Fake::start(|_| Reply::Body(502, "<html>Bad gateway</html>".into())).await;
     assert_eq!(chaos(&fake.url(), &notes.path("history")).await.0, 0);

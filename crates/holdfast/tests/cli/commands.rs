@@ -60,7 +60,7 @@ async fn the_refusal_of_a_used_token_names_its_variable() {
 }
 
 #[tokio::test]
-async fn an_acquire_under_a_lock_does_not_take_that_locks_token_for_its_own() {
+async fn a_nested_acquire_does_not_reuse_the_outer_locks_token() {
     let fake = agreeing(30_000).await;
     let arguments = ["acquire", "db"];
     ran(&fake, &arguments).await;
@@ -88,7 +88,7 @@ async fn an_option_out_of_range_gives_64_without_a_cluster() {
 }
 
 #[tokio::test]
-async fn a_renewal_without_a_token_says_where_it_may_come_from() {
+async fn a_renewal_without_a_token_mentions_the_environment_variable() {
     let fake = agreeing(30_000).await;
     let mut command = holdfast(&fake.url());
     command.args(["renew", "db"]);
@@ -131,7 +131,7 @@ async fn a_cluster_without_a_leader_gives_69_and_a_hint() {
 }
 
 #[tokio::test]
-async fn a_token_that_is_none_is_refused_without_being_shown() {
+async fn a_malformed_token_is_rejected_without_being_printed() {
     let fake = agreeing(30_000).await;
     let (exit, _, stderr) = ran(&fake, &["release", "db", "--token", "not a token, but secret"]).await;
     assert_eq!(exit, 64);
@@ -139,7 +139,7 @@ async fn a_token_that_is_none_is_refused_without_being_shown() {
 }
 
 #[tokio::test]
-async fn help_and_version_are_answers_and_show_no_token() {
+async fn help_and_version_succeed_on_stdout_and_show_no_token() {
     let fake = agreeing(30_000).await;
     for arguments in
         [&["--help"][..], &["renew", "--help"], &["lock", "--help"], &["--version"], &["version"]]
@@ -196,7 +196,7 @@ async fn a_deadlock_gives_75_and_names_its_locks() {
 }
 
 #[tokio::test]
-async fn a_command_runs_under_many_locks_and_knows_the_fence_of_each() {
+async fn a_command_under_many_locks_gets_the_fence_of_each() {
     let fake = agreeing(30_000).await;
     let script = "echo $HOLDFAST_LOCK $HOLDFAST_FENCE $HOLDFAST_LOCK_2 $HOLDFAST_FENCE_2 $HOLDFAST_LOCK_3 $HOLDFAST_FENCE_3";
     let arguments = ["lock", "a", "--also", "b", "--also", "c", "--", "sh", "-c", script];

@@ -38,7 +38,7 @@ fn assert_all_had_credentials(fake: &Fake) {
 }
 
 #[tokio::test]
-async fn every_command_gives_77_for_a_missing_right_or_a_bad_certificate() {
+async fn every_command_gives_77_for_a_missing_permission_or_a_bad_certificate() {
     let (ours, theirs) = (Pki::new(), Pki::new());
     let fake = Fake::start_tls(&ours, |_| problem(403, "forbidden")).await;
     for line in COMMANDS {
@@ -138,7 +138,7 @@ async fn the_proven_caller_is_printed_beside_the_owner() {
 }
 
 #[tokio::test]
-async fn the_program_accepts_and_refuses_the_shared_certificate_folders() {
+async fn the_cli_accepts_or_rejects_each_shared_certificate_directory_as_expected() {
     check_all(async |case| {
         let mut command = holdfast(&case.endpoint);
         command.args(["list", "--timeout", "60s", "--certs"]).arg(&case.certs);

@@ -140,7 +140,7 @@ async fn dev_suggests_free_ports_when_its_port_is_in_use() {
 }
 
 #[tokio::test]
-async fn of_three_jobs_that_start_at_once_without_waiting_exactly_one_runs() {
+async fn exactly_one_of_three_concurrent_jobs_runs_with_no_wait() {
     let dev = Dev::start().await;
     let notes = Notes::new();
     let mut jobs = JoinSet::new();
@@ -157,7 +157,7 @@ async fn of_three_jobs_that_start_at_once_without_waiting_exactly_one_runs() {
 }
 
 #[tokio::test]
-async fn jobs_that_wait_follow_each_other_without_sleeping_over_a_free_lock() {
+async fn waiting_jobs_run_in_turn_without_idle_gaps() {
     let dev = Dev::start().await;
     let notes = Notes::new();
     let began = Instant::now();
@@ -225,7 +225,7 @@ async fn waiters_are_served_in_the_order_of_the_queue_over_all_nodes() {
 }
 
 #[tokio::test]
-async fn an_interrupted_waiter_leaves_the_queue_as_it_ends() {
+async fn an_interrupted_waiter_leaves_the_queue_when_it_exits() {
     let dev = Dev::start().await;
     let client = dev.client();
     let mut holder = client.lock("job").acquire().await.unwrap();

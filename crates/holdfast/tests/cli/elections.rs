@@ -23,7 +23,7 @@ async fn ran(fake: &Fake, arguments: &[&str]) -> (i32, String, String) {
 }
 
 #[tokio::test]
-async fn the_command_runs_while_it_leads_and_knows_the_same_as_under_a_lock() {
+async fn elect_runs_the_command_as_leader_with_the_same_variables_as_lock() {
     let fake = agreeing(60_000).await;
     let notes = Notes::new();
     let script =
@@ -38,7 +38,7 @@ async fn the_command_runs_while_it_leads_and_knows_the_same_as_under_a_lock() {
 }
 
 #[tokio::test]
-async fn it_waits_as_a_lock_does_and_its_value_may_come_from_the_environment() {
+async fn elect_waits_like_lock_and_reads_its_value_from_the_environment() {
     let fake = agreeing(60_000).await;
     for (flags, wait_ms, value) in [
         (&[][..], 600_000, json!(5)),
@@ -56,7 +56,7 @@ async fn it_waits_as_a_lock_does_and_its_value_may_come_from_the_environment() {
 }
 
 #[tokio::test]
-async fn a_signal_ends_the_wait_for_the_lead() {
+async fn a_signal_ends_the_wait_for_leadership() {
     let fake = Fake::start(|seen| if seen.action == "campaign" { Reply::Hang } else { released(0) }).await;
     let child = elect(&fake, &[], "exit 1").spawn().unwrap();
     fake.until_seen("campaign", 1).await;
@@ -68,7 +68,7 @@ async fn a_signal_ends_the_wait_for_the_lead() {
 }
 
 #[tokio::test]
-async fn a_lost_lead_ends_the_command_with_76_and_a_lead_that_is_taken_is_75() {
+async fn lost_leadership_gives_76_and_a_busy_election_gives_75() {
     let notes = Notes::new();
     let lost = Fake::start(|seen| match seen.action.as_str() {
         "renew" => problem(409, "lease_released"),

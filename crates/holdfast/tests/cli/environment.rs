@@ -65,7 +65,7 @@ async fn an_empty_variable_counts_as_not_set_for_every_option() {
 }
 
 #[tokio::test]
-async fn a_node_takes_its_file_or_default_where_a_variable_is_empty() {
+async fn an_empty_variable_falls_back_to_the_configuration_file_or_the_default() {
     let (fake, notes) = (agreeing(60_000).await, Notes::new());
     let (status, told) = with_all_empty(&fake, &["serve"]).await;
     assert_eq!(status, Some(64));

@@ -30,7 +30,7 @@ async fn leftover_processes_of_the_group_are_stopped_before_the_release() {
 }
 
 #[tokio::test]
-async fn a_worker_behind_a_shell_is_ended_with_it_by_every_signal_that_ends() {
+async fn every_terminating_signal_also_stops_the_children_of_a_shell() {
     for number in [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT] {
         let notes = Notes::new();
         let fake = releasing_after_the_end_of(vec![notes.path("worker"), notes.path("shell")]).await;

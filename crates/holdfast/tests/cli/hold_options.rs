@@ -56,7 +56,7 @@ async fn strict_sends_the_whole_interval_and_minimum_hold() {
 }
 
 #[tokio::test]
-async fn only_a_command_that_succeeds_is_done() {
+async fn only_a_successful_command_marks_the_run_as_done() {
     for (script, done) in [("exit 0", json!(true)), ("exit 3", Value::Null), ("kill -TERM $$", Value::Null)] {
         let fake = agreeing(60_000).await;
         run(lock(&fake, &["--once", "1h"], script)).await;
@@ -68,7 +68,7 @@ async fn only_a_command_that_succeeds_is_done() {
 }
 
 #[tokio::test]
-async fn the_terms_are_sent_and_those_that_do_not_go_together_are_refused() {
+async fn hold_options_are_sent_and_invalid_combinations_are_rejected() {
     let fake = agreeing(60_000).await;
     let options = ["--delay", "5s", "--min-hold", "1m", "--max-hold", "2h"];
     assert!(run(lock(&fake, &options, "true")).await.status.success());
@@ -146,7 +146,7 @@ async fn get_shows_a_delay_and_the_rest_of_the_maximum_hold() {
 }
 
 #[tokio::test]
-async fn a_lock_in_a_delay_is_busy_and_says_why() {
+async fn a_lock_in_its_lock_delay_is_busy_and_says_why() {
     let held = json!({"code": "held", "detail": "The lock is held.", "queue_length": 0, "delay_ms": 3_000});
     let fake = Fake::start(move |_| Reply::Body(409, held.to_string())).await;
     let mut command = holdfast(&fake.url());

@@ -28,7 +28,7 @@ fn shell(pty: &mut Pty, fake: &Fake, notes: &Notes, command: &str) -> tokio::pro
 const UNTIL_THE_END: &str = "mkfifo @end; echo $$ > @pid; exec cat @end";
 
 #[tokio::test]
-async fn ctrl_z_stops_the_job_as_one_and_fg_resumes_it() {
+async fn ctrl_z_stops_the_whole_job_and_fg_resumes_it() {
     let (fake, notes, mut pty) = (agreeing(60_000).await, Notes::new(), Pty::open());
     let mut child = shell(&mut pty, &fake, &notes, UNTIL_THE_END);
     let command = notes.pid("pid").await;
@@ -49,7 +49,7 @@ async fn ctrl_z_stops_the_job_as_one_and_fg_resumes_it() {
 }
 
 #[tokio::test]
-async fn ctrl_z_stops_a_wait_too_and_fg_goes_on_with_it() {
+async fn ctrl_z_also_suspends_a_wait_and_fg_resumes_it() {
     let (notes, mut pty) = (Notes::new(), Pty::open());
     let fake =
         Fake::start(|seen| if seen.action == "acquire" { Reply::Hang } else { agree(seen, 60_000) }).await;

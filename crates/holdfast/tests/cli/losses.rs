@@ -34,7 +34,7 @@ async fn lose(answer: Reply) {
 }
 
 #[tokio::test]
-async fn a_definite_loss_ends_the_command_at_once() {
+async fn a_definite_loss_ends_the_command_immediately() {
     for code in ["lease_expired", "lease_forced", "lease_released", "not_holder"] {
         let notes = Notes::new();
         let fake = Fake::start(
@@ -66,7 +66,7 @@ async fn a_short_time_without_a_leader_is_not_noticed_by_the_command() {
 }
 
 #[tokio::test]
-async fn a_loss_that_comes_to_light_at_the_release_gives_76() {
+async fn a_loss_discovered_at_the_release_gives_76() {
     let fake = Fake::start(|seen| {
         if seen.action == "release" { problem(409, "lease_forced") } else { agree(seen, 60_000) }
     })
@@ -86,7 +86,7 @@ async fn a_release_that_is_not_confirmed_does_not_change_the_commands_status() {
 }
 
 #[tokio::test]
-async fn a_stopped_group_is_continued_to_hear_that_it_must_stop() {
+async fn a_stopped_process_group_is_resumed_so_that_it_can_handle_sigterm() {
     let notes = Notes::new();
     let fake = agreeing(60_000).await;
     let script = notes.script("trap 'exit 8' TERM; echo $$ > @pid; while :; do sleep 0.02; done");

@@ -41,7 +41,7 @@ fn nested(fake: &Fake, outer: &str, inner: &str) -> Command {
 }
 
 #[tokio::test]
-async fn a_command_that_waits_for_the_lock_it_runs_under_is_refused_at_once() {
+async fn a_command_that_waits_for_its_own_outer_lock_fails_immediately() {
     for (outer, inner) in [
         ("lock db", "lock db -- echo inner"),
         ("lock db", "lock db --wait 1h -- echo inner"),
@@ -95,7 +95,7 @@ async fn a_nested_lock_that_is_compatible_with_the_outer_one_may_wait() {
 }
 
 #[tokio::test]
-async fn a_nested_command_knows_its_own_locks_and_not_those_further_out_by_number() {
+async fn a_nested_command_does_not_inherit_numbered_variables_of_outer_locks() {
     let (fake, notes) = (Fake::start(|seen| agree(seen, 60_000)).await, Notes::new());
     let inner =
         notes.script("lock c -- sh -c 'echo $HOLDFAST_LOCK:$HOLDFAST_LOCK_2:$HOLDFAST_FENCE_2 > @own'");

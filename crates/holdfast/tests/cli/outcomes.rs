@@ -64,7 +64,7 @@ async fn a_wait_behind_a_plain_redis_key_names_it() {
 }
 
 #[tokio::test]
-async fn a_wait_that_is_over_in_a_moment_is_worth_no_word() {
+async fn a_short_wait_prints_nothing() {
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "acquire" => grant(seen, 7).later(Duration::from_millis(50)),
         _ => agree(seen, 60_000),
@@ -75,7 +75,7 @@ async fn a_wait_that_is_over_in_a_moment_is_worth_no_word() {
 }
 
 #[tokio::test]
-async fn quiet_says_nothing_of_a_busy_lock_and_leaves_the_commands_errors_alone() {
+async fn quiet_hides_the_busy_message_but_not_the_commands_stderr() {
     let fake = held().await;
     for (options, status) in [
         (&["--quiet", "--no-wait"][..], 75),
@@ -100,7 +100,7 @@ async fn quiet_says_nothing_of_a_busy_lock_and_leaves_the_commands_errors_alone(
 }
 
 #[tokio::test]
-async fn a_busy_lead_has_the_same_options() {
+async fn elect_supports_quiet_and_busy_exit() {
     let fake = held().await;
     let mut command = holdfast(&fake.url());
     command.args(["elect", "db", "--no-wait", "--quiet", "--busy-exit", "3", "--", "true"]);
@@ -109,7 +109,7 @@ async fn a_busy_lead_has_the_same_options() {
 }
 
 #[tokio::test]
-async fn a_refusal_never_looks_like_a_command_that_ended_with_1() {
+async fn a_conflict_or_unknown_refusal_gives_78_and_the_command_is_not_run() {
     let notes = Notes::new();
     for code in ["limit_conflict", "token_conflict", "upgrade_pending", "of_the_future"] {
         let fake = Fake::start(move |_| problem(409, code)).await;
@@ -121,7 +121,7 @@ async fn a_refusal_never_looks_like_a_command_that_ended_with_1() {
 }
 
 #[tokio::test]
-async fn permits_are_taken_under_whatever_limit_is_in_force() {
+async fn any_limit_acquires_permits_under_the_current_limit() {
     let in_force = |seen: &crate::fake::Seen| match (seen.action.as_str(), seen.body["limit"].as_u64()) {
         ("acquire", Some(8)) => grant(seen, 7),
         ("acquire", _) => {

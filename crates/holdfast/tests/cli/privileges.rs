@@ -52,7 +52,7 @@ async fn a_forbidden_signal_is_reported_and_the_lock_stays_held_under_sudo() {
 }
 
 #[tokio::test]
-async fn a_lost_lock_under_a_command_that_cannot_be_stopped_is_no_stopped_command() {
+async fn a_command_that_cannot_be_stopped_is_reported_as_running_without_its_lock() {
     let notes = Notes::new();
     let fake = Fake::start(|seen| match seen.action.as_str() {
         "renew" => problem(409, "lease_forced"),

@@ -50,7 +50,7 @@ async fn a_session_is_opened_and_its_token_printed_once() {
 }
 
 #[tokio::test]
-async fn a_session_and_the_list_of_them_are_shown() {
+async fn session_get_and_list_print_their_sessions() {
     let fake = agreeing().await;
     let (exit, stdout, _) = ran(&fake, &["session", "get", "17"], &[]).await;
     assert_eq!(exit, 0);
@@ -83,7 +83,7 @@ async fn an_acquire_names_the_session_and_its_token() {
 }
 
 #[tokio::test]
-async fn a_session_that_is_over_unknown_or_anothers_gives_76() {
+async fn an_expired_unknown_or_foreign_session_gives_76() {
     for (status, code) in [(409, "session_expired"), (404, "session_not_found"), (409, "session_not_yours")] {
         let fake = Fake::start(move |_| problem(status, code)).await;
         for action in ["renew", "end"] {

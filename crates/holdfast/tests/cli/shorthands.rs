@@ -44,7 +44,7 @@ async fn short_forms_and_leading_endpoints_work_on_a_real_cluster() {
 }
 
 #[tokio::test]
-async fn no_wait_overrides_the_variable_and_excludes_the_flag() {
+async fn no_wait_overrides_the_variable_and_conflicts_with_the_wait_flag() {
     for command in ["acquire", "acquire-many"] {
         let fake = agreeing(30_000).await;
         assert_eq!(typed(&fake.url(), &format!("{command} db --no-wait")).await.0, 0);

@@ -94,7 +94,7 @@ async fn a_stop_signal_for_the_command_does_not_stop_the_renewals() {
 }
 
 #[tokio::test]
-async fn renewals_go_on_while_a_command_takes_its_time_to_stop() {
+async fn renewals_continue_while_a_command_is_slow_to_stop() {
     let notes = Notes::new();
     let fake = agreeing(1_200).await;
     let script = notes.script("trap 'sleep 2; exit 0' TERM; echo $$ > @pid; while :; do sleep 0.05; done");
@@ -158,7 +158,7 @@ async fn sigkill_ends_the_children_of_the_command() {
 }
 
 #[tokio::test]
-async fn a_command_is_ended_in_time_also_where_its_keeper_stands_still() {
+async fn a_command_is_killed_in_time_even_if_its_supervisor_is_stopped() {
     let fake = agreeing(1_500).await;
     let notes = Notes::new();
     let script = notes.script("trap 'echo told >> @told' TERM; echo $$ > @pid; while :; do sleep 0.05; done");

@@ -73,7 +73,7 @@ async fn the_command_gets_exactly_its_arguments_and_no_shell() {
 }
 
 #[tokio::test]
-async fn options_of_the_command_are_its_own_also_without_two_dashes() {
+async fn options_after_the_command_go_to_the_command_even_without_two_dashes() {
     let fake = agreeing(60_000).await;
     let mut command = holdfast(&fake.url());
     command.args(["lock", "db", "echo", "--version", "--help", "-x"]);
@@ -97,7 +97,7 @@ async fn ten_megabytes_go_through_the_command_and_nothing_is_added() {
 }
 
 #[tokio::test]
-async fn the_command_knows_lock_fence_token_and_owner() {
+async fn the_command_gets_lock_fence_token_and_owner_in_its_environment() {
     let fake = agreeing(60_000).await;
     let script = "echo $HOLDFAST_LOCK $HOLDFAST_FENCE $HOLDFAST_OWNER; echo $HOLDFAST_TOKEN";
     let output = String::from_utf8(run(lock(&fake, &["--owner", "tester"], script)).await.stdout).unwrap();
@@ -115,7 +115,7 @@ async fn without_a_label_the_owner_names_the_machine_and_the_process() {
 }
 
 #[tokio::test]
-async fn a_busy_lock_and_a_wait_that_is_over_give_75_and_the_command_is_not_run() {
+async fn a_busy_lock_or_a_wait_timeout_gives_75_and_the_command_is_not_run() {
     let fake = Fake::start(|seen| match seen.wait_ms() {
         0 => problem(409, "held"),
         wait_ms => problem(409, "wait_timeout").later(Duration::from_millis(wait_ms)),
@@ -133,7 +133,7 @@ async fn a_busy_lock_and_a_wait_that_is_over_give_75_and_the_command_is_not_run(
 }
 
 #[tokio::test]
-async fn a_cluster_that_is_not_there_gives_69() {
+async fn an_unreachable_cluster_gives_69() {
     let gone = Fake::start(|_| problem(503, "no_leader")).await.url();
     for options in [&["--no-wait"][..], &["--wait", "100ms"], &[]] {
         let mut command = holdfast(&gone);

@@ -28,7 +28,7 @@ async fn a_signal_ends_the_wait_within_a_second_and_leaves_the_queue() {
 }
 
 #[tokio::test]
-async fn a_signal_ends_the_wait_within_a_second_when_no_node_answers() {
+async fn a_signal_ends_the_wait_within_a_second_when_no_node_responds() {
     let fake = Fake::start(|_| Reply::Hang).await;
     let child = lock(&fake, &[], "true").spawn().unwrap();
     fake.until_seen("acquire", 1).await;

@@ -32,7 +32,7 @@ fn bash_completes_commands_options_and_values() {
 }
 
 #[test]
-fn zsh_and_fish_take_their_completions() {
+fn zsh_and_fish_completions_have_valid_syntax() {
     for shell in ["zsh", "fish"] {
         let (_folder, path) = script(shell);
         if is_installed(shell) {

@@ -22,7 +22,7 @@ fn commands_in(help: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn every_command_has_a_man_page_and_no_other_has_one() {
+fn the_man_pages_match_the_list_of_commands() {
     let mut expected = BTreeSet::from(["holdfast.1".to_owned()]);
     for command in commands_in(&succeeds(holdfast().arg("--help"))) {
         expected.insert(format!("holdfast-{command}.1"));
@@ -35,7 +35,7 @@ fn every_command_has_a_man_page_and_no_other_has_one() {
 }
 
 #[test]
-fn the_formatters_have_nothing_to_say_about_the_man_pages() {
+fn the_man_pages_pass_groff_and_mandoc_checks() {
     let (folder, names) = pages();
     let paths = || names.iter().map(|name| folder.path().join(name));
     if is_installed("groff") {
@@ -50,7 +50,7 @@ fn the_formatters_have_nothing_to_say_about_the_man_pages() {
 }
 
 #[test]
-fn the_page_of_a_node_has_its_options_with_their_variables() {
+fn the_serve_man_page_lists_options_with_their_variables() {
     let (folder, _) = pages();
     let page = std::fs::read_to_string(folder.path().join("holdfast-serve.1")).unwrap();
     for word in ["data\\-dir", "HOLDFAST_DATA_DIR", ":7101"] {

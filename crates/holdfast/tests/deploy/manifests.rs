@@ -63,7 +63,7 @@ fn compose_builds_with_the_same_defaults_as_the_dockerfile() {
 }
 
 #[test]
-fn the_packaged_configuration_file_has_keys_of_a_node_and_nothing_else() {
+fn the_packaged_configuration_file_has_only_valid_node_options() {
     let file = text("deploy/holdfast.toml");
     // Commented-out example settings are checked too.
     let all: String = file

@@ -22,7 +22,7 @@ fn installed() -> (tempfile::TempDir, std::path::PathBuf) {
 }
 
 #[test]
-fn systemd_takes_the_unit_and_finds_it_confined() {
+fn the_unit_passes_systemd_verify_and_the_exposure_limit() {
     if !is_installed("systemd-analyze") {
         return;
     }
@@ -51,7 +51,7 @@ fn seconds(file: &str, key: &str) -> u64 {
 }
 
 #[test]
-fn whoever_stops_a_node_leaves_it_the_time_that_it_needs() {
+fn every_deployments_grace_period_exceeds_the_nodes_stop_timeout() {
     let needed = STOP_TIMEOUT.as_secs();
     let statefulset = "deploy/kubernetes/statefulset.yaml";
     let before_the_signal = seconds(statefulset, "preStop: {sleep: {seconds:");

@@ -29,7 +29,7 @@ pub(crate) fn a_row_with_a_fence_refuses_older_updates(store: &dyn Store) {
     assert_eq!(connection.numbers("SELECT fence FROM reports WHERE body = 'c'"), [5]);
 }
 
-pub(crate) fn an_update_under_the_condition_of_its_fence_changes_no_row_for_an_older_one(store: &dyn Store) {
+pub(crate) fn a_conditional_update_with_a_stale_fence_changes_no_row(store: &dyn Store) {
     let connection = &mut *fenced_reports(store);
     for (body, fence) in [("a", 3), ("b", 3), ("c", 5)] {
         assert_eq!(update(connection, CONDITIONAL_UPDATE, body, fence), Ok(1));
@@ -39,7 +39,7 @@ pub(crate) fn an_update_under_the_condition_of_its_fence_changes_no_row_for_an_o
 }
 
 /// Two holders repeatedly race to update one row, each with its own fence.
-pub(crate) fn the_older_of_two_updates_at_once_never_lands_on_the_newer_one(store: &dyn Store) {
+pub(crate) fn the_older_of_two_concurrent_updates_never_overwrites_the_newer(store: &dyn Store) {
     let setup = &mut *fenced_reports(store);
     let start = Barrier::new(2);
     let update_all = |age: i64| {

@@ -19,7 +19,7 @@ const LEVELS: [&str; 5] = [
 ];
 
 #[test]
-fn mariadb_keeps_the_promises_at_every_isolation_level() {
+fn mariadb_passes_the_guard_tests_at_every_isolation_level() {
     let Some(server) = PrivateMariadb::start() else { return };
     for (number, level) in (0..).zip(LEVELS) {
         for (promise_number, (name, promise)) in (0..).zip(promises::ALL) {
@@ -32,7 +32,7 @@ fn mariadb_keeps_the_promises_at_every_isolation_level() {
 }
 
 #[test]
-fn installing_again_keeps_the_writers_right_to_call_the_guards() {
+fn reinstalling_keeps_the_writers_permission_to_call_the_guards() {
     let Some(server) = PrivateMariadb::start() else { return };
     let store = Mariadb::make(&server, "shop".into(), "DO 0");
     store.script(

@@ -58,7 +58,7 @@ fn an_object_is_not_overwritten_under_an_older_fence() {
 }
 
 #[test]
-fn an_object_write_that_was_overtaken_on_its_way_is_refused_by_its_condition() {
+fn a_delayed_object_write_fails_its_precondition_after_a_newer_write() {
     for is_there in [false, true] {
         let store = ObjectStore::start();
         if is_there {
@@ -76,7 +76,7 @@ fn an_object_write_that_was_overtaken_on_its_way_is_refused_by_its_condition() {
 
 /// If the fence were stored as metadata, a content-based tag would not detect this change.
 #[test]
-fn an_object_that_is_written_again_with_the_same_content_refuses_those_who_read_it_before() {
+fn a_delayed_object_write_is_stale_even_if_the_newer_write_has_the_same_content() {
     let store = ObjectStore::start();
     assert_eq!(write(&store, 1, "the same"), WRITTEN);
     let gate = store.hold_the_next_put();
@@ -89,7 +89,7 @@ fn an_object_that_is_written_again_with_the_same_content_refuses_those_who_read_
 }
 
 #[test]
-fn a_newer_object_write_that_was_overtaken_by_an_older_one_tries_again() {
+fn a_newer_object_write_retries_after_an_older_write_lands_first() {
     let store = ObjectStore::start();
     let gate = store.hold_the_next_put();
     let newer = start(&store, "3", "new");
@@ -101,7 +101,7 @@ fn a_newer_object_write_that_was_overtaken_by_an_older_one_tries_again() {
 }
 
 #[test]
-fn the_older_of_two_object_writes_at_once_never_lands_on_the_newer_one() {
+fn the_older_of_two_concurrent_object_writes_never_overwrites_the_newer() {
     let store = ObjectStore::start();
     for round in 1..=20 {
         let (older, newer) = (2 * round, 2 * round + 1);
@@ -125,7 +125,7 @@ fn an_object_without_a_fence_is_left_alone() {
 }
 
 #[test]
-fn what_is_no_fence_writes_no_object() {
+fn an_invalid_fence_writes_no_object() {
     let store = ObjectStore::start();
     for fence in ["0", "-1", "", "7a", "08", "12345678901234567"] {
         assert_eq!(start(&store, fence, "ours").end(), USAGE, "{fence}");
@@ -134,7 +134,7 @@ fn what_is_no_fence_writes_no_object() {
 }
 
 #[test]
-fn s3_without_list_bucket_takes_the_first_write_and_refuses_a_stale_one() {
+fn s3_without_list_bucket_accepts_the_first_write_and_rejects_a_stale_write() {
     let store = ObjectStore::like_s3(S3Rights::GetAndPut);
     let gate = store.hold_the_next_put();
     let late = start(&store, "2", "late");

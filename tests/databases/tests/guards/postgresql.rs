@@ -11,7 +11,7 @@ use crate::store::{Connection, Refusal, Store, TABLES, Value, assert_stale};
 pub(crate) const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
 
 #[test]
-fn postgresql_keeps_the_promises_at_every_isolation_level() {
+fn postgresql_passes_the_guard_tests_at_every_isolation_level() {
     let Some(server) = PrivatePostgres::start() else { return };
     for (number, level) in (0..).zip(LEVELS) {
         for (promise_number, (name, promise)) in (0..).zip(promises::ALL) {

@@ -17,20 +17,20 @@ macro_rules! promises {
 pub(crate) const ALL: &[Promise] = promises! {
     a_stale_fence_is_refused_and_its_transaction_changes_nothing,
     one_holder_writes_many_times_until_a_newer_one_takes_over,
-    a_lock_that_is_not_known_begins_with_its_first_fence,
-    fences_in_the_store_compare_as_numbers_up_to_the_last_one,
-    fences_of_locks_with_similar_names_are_apart,
-    names_with_quotes_are_names_and_nothing_else,
-    what_is_no_fence_is_refused,
+    an_unknown_lock_starts_at_its_first_fence,
+    stored_fences_compare_as_numbers_up_to_the_maximum,
+    fences_of_locks_with_similar_names_are_independent,
+    quotes_in_lock_names_are_treated_as_data,
+    an_invalid_fence_is_rejected,
     a_transaction_that_is_rolled_back_has_raised_no_fence,
     installing_the_guards_again_keeps_the_fences,
-    races::the_older_of_two_first_writes_at_once_never_lands_after_the_newer_one,
+    races::the_older_of_two_concurrent_first_writes_never_lands_after_the_newer,
     races::a_newer_holder_comes_after_the_open_transaction_of_an_older_one,
     races::an_older_holder_is_refused_after_the_open_transaction_of_a_newer_one,
-    races::an_older_holder_gets_in_after_a_newer_one_that_rolled_back,
+    races::an_older_holder_can_write_after_a_newer_holder_rolls_back,
     in_the_row::a_row_with_a_fence_refuses_older_updates,
-    in_the_row::an_update_under_the_condition_of_its_fence_changes_no_row_for_an_older_one,
-    in_the_row::the_older_of_two_updates_at_once_never_lands_on_the_newer_one,
+    in_the_row::a_conditional_update_with_a_stale_fence_changes_no_row,
+    in_the_row::the_older_of_two_concurrent_updates_never_overwrites_the_newer,
 };
 
 fn a_stale_fence_is_refused_and_its_transaction_changes_nothing(store: &dyn Store) {
@@ -55,14 +55,14 @@ fn one_holder_writes_many_times_until_a_newer_one_takes_over(store: &dyn Store) 
     assert_eq!(connection.numbers("SELECT fence FROM written ORDER BY fence"), [3, 3, 3, 5, 5, 5]);
 }
 
-fn a_lock_that_is_not_known_begins_with_its_first_fence(store: &dyn Store) {
+fn an_unknown_lock_starts_at_its_first_fence(store: &dyn Store) {
     let connection = &mut *store.connect();
     write(store, connection, ("nightly", 4_711), 1).unwrap();
     assert_stale(write(store, connection, ("nightly", 4_710), 1));
     write(store, connection, ("weekly", 1), 1).unwrap();
 }
 
-fn fences_in_the_store_compare_as_numbers_up_to_the_last_one(store: &dyn Store) {
+fn stored_fences_compare_as_numbers_up_to_the_maximum(store: &dyn Store) {
     let connection = &mut *store.connect();
     for fence in [9, 10, 1 << 40, LAST] {
         write(store, connection, ("nightly", fence), 1).unwrap();
@@ -73,7 +73,7 @@ fn fences_in_the_store_compare_as_numbers_up_to_the_last_one(store: &dyn Store) 
 }
 
 /// Lock names are compared byte by byte, even at the maximum length.
-fn fences_of_locks_with_similar_names_are_apart(store: &dyn Store) {
+fn fences_of_locks_with_similar_names_are_independent(store: &dyn Store) {
     let connection = &mut *store.connect();
     let long = "é".repeat(256);
     let longer_part = &long[..510];
@@ -86,7 +86,7 @@ fn fences_of_locks_with_similar_names_are_apart(store: &dyn Store) {
     }
 }
 
-fn names_with_quotes_are_names_and_nothing_else(store: &dyn Store) {
+fn quotes_in_lock_names_are_treated_as_data(store: &dyn Store) {
     let connection = &mut *store.connect();
     let names = ["it's", "it''s", "\"", "`", "\\", "\\'", "'); DROP TABLE holdfast_fences; --", "$1 ? :a %s"];
     for name in names {
@@ -97,7 +97,7 @@ fn names_with_quotes_are_names_and_nothing_else(store: &dyn Store) {
     assert_eq!(connection.numbers("SELECT fence FROM holdfast_fences"), [2; 8]);
 }
 
-fn what_is_no_fence_is_refused(store: &dyn Store) {
+fn an_invalid_fence_is_rejected(store: &dyn Store) {
     let connection = &mut *store.connect();
     for known in [false, true] {
         for fence in ["0", "-1", "NULL"] {

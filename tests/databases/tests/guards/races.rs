@@ -7,7 +7,7 @@ use crate::store::{Refusal, Store, Value, assert_stale, write};
 const ROUNDS: i64 = 50;
 
 /// In each round, two holders race to make the first write for a new lock.
-pub(crate) fn the_older_of_two_first_writes_at_once_never_lands_after_the_newer_one(store: &dyn Store) {
+pub(crate) fn the_older_of_two_concurrent_first_writes_never_lands_after_the_newer(store: &dyn Store) {
     let start = Barrier::new(2);
     let write_all = |age: i64| -> Vec<bool> {
         let connection = &mut *store.connect();
@@ -72,7 +72,7 @@ pub(crate) fn an_older_holder_is_refused_after_the_open_transaction_of_a_newer_o
     assert_eq!(store.connect().numbers("SELECT fence FROM last_writes"), [2]);
 }
 
-pub(crate) fn an_older_holder_gets_in_after_a_newer_one_that_rolled_back(store: &dyn Store) {
+pub(crate) fn an_older_holder_can_write_after_a_newer_holder_rolls_back(store: &dyn Store) {
     second_while_first_is_open(store, 2, 1, "ROLLBACK").unwrap();
     assert_eq!(store.connect().numbers("SELECT fence FROM last_writes"), [1]);
 }

@@ -10,7 +10,7 @@ use crate::promises;
 use crate::store::{Connection, Refusal, Store, TABLES, Value};
 
 #[test]
-fn sqlite_keeps_the_promises() {
+fn sqlite_passes_the_guard_tests() {
     for journal in ["delete", "wal"] {
         for (name, promise) in promises::ALL {
             println!("journal_mode = {journal}: {name}");

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_once_and_in_order_is_fine_however_it_is_cut() {
+    fn events_delivered_once_and_in_order_pass_however_they_are_split() {
         let journal = happened();
         let cut = vec![vec![events(&journal, &[1, 2])], vec![], vec![events(&journal, &[3, 4])]];
         assert_eq!(count(&journal, watching("", cut)), 0);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_was_not_reached_is_found() {
+    fn a_reported_sequence_number_that_differs_from_the_last_event_is_found() {
         let journal = happened();
         let Received::Events { events: told, .. } = events(&journal, &[1, 2]) else { unreachable!() };
         for (seq, found) in [(1, 1), (2, 0), (3, 1)] {

@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_that_goes_on_after_its_time_is_found() {
+    fn a_lease_that_outlasts_its_deadline_is_found() {
         let begun = (0, vec![], vec![acquired(1, 1, false)]);
         let tick = (1_000, vec![], vec![]);
         assert!(check(&journal(vec![begun, tick]))[0].what.contains("goes on 0 ms after its time"));

@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forced_hold_that_goes_on_is_found() {
+    fn a_hold_that_continues_after_a_force_release_is_found() {
         let forced = (5, vec![force(1)], vec![end()]);
         assert!(
             found(vec![forced.clone(), (6, vec![proclaim(1, "a", "a")], vec![])]).contains("and is told")

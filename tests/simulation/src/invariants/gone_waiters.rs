@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn gone_waiters_that_cost_too_much_together_are_found() {
+    fn an_excessive_total_delay_from_disconnected_waiters_is_found() {
         let probe = |ms: u64| Probe { lock: 0, asked: 0, granted: Some((2_000 + ms) * MS) };
         assert_eq!(check(&rows(2_100), &[probe(2_100)]), []);
         assert!(check(&rows(2_600), &[probe(2_600)])[0].what.contains("for 2500 ms"));

@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn two_holders_at_once_and_a_fence_that_repeats_are_found() {
+    fn two_concurrent_holders_and_a_duplicate_fence_are_found() {
         let first = (0, vec![(acquire(1, 1, 1_000, 0), done())], vec![acquired(1, 5, false)]);
         assert_eq!(check(&journal(vec![first.clone()])), []);
         let second = (1, vec![(acquire(2, 1, 1_000, 0), done())], vec![acquired(2, 5, false)]);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_may_hold_at_once_and_a_writer_beside_them_is_found() {
+    fn concurrent_readers_pass_and_a_concurrent_writer_is_found() {
         assert_eq!(found(let_in(&[READS, READS])), [""; 0]);
         let found = found(let_in(&[READS, READS, Share::Exclusive]));
         assert!(found[0].contains("while fences 1, 2 hold it"), "{found:?}");
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_permit_too_many_is_found() {
+    fn exceeding_the_permit_limit_is_found() {
         assert_eq!(found(let_in(&[takes(2, 5), takes(3, 5)])), [""; 0]);
         let found = found(let_in(&[takes(2, 5), takes(2, 5), takes(2, 5)]));
         assert!(found[0].contains("takes 2 permits beside 4 of 5"), "{found:?}");

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_token_that_goes_early_or_stays_late_is_found() {
+    fn a_redis_lock_that_disappears_early_or_expires_late_is_found() {
         assert_eq!([findings(10, Some("a")), findings(60, None)], [0, 0]);
         assert_eq!([findings(10, None), findings(60, Some("a"))], [1, 1]);
     }

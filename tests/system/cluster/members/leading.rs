@@ -13,7 +13,7 @@ use super::{leader_and_term, sees, transfer};
 use crate::storage::backups::run;
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_transfer_is_answered_once_the_target_serves() {
+async fn a_leader_transfer_returns_once_the_target_leads() {
     let cluster = Cluster::start(3).await;
     let urls: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
     let load = Load::start("load", &urls, 3).await;

@@ -90,7 +90,7 @@ async fn nodes_that_get_each_others_addresses_store_them_and_admit_a_new_voter()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_address_at_which_another_member_answers_is_refused_and_degrades_the_health() {
+async fn advertising_another_members_address_is_rejected_and_degrades_health() {
     let cluster = Cluster::start(3).await;
     let node = cluster.node(2);
     node.terminate().await;

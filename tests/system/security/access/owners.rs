@@ -35,7 +35,7 @@ async fn the_overview_counts_nothing_that_the_caller_may_not_read() {
 }
 
 #[tokio::test]
-async fn ending_an_owners_holds_or_a_session_needs_the_right_for_each_lock_and_is_audited() {
+async fn ending_an_owners_holds_or_a_session_needs_permission_for_each_lock_and_is_audited() {
     let secured = start().await;
     let (host, team) = (secured.key("host"), secured.key("team"));
     let locks = ["a/1", "b/1", "secret/1"].map(|name| json!({"name": name}));

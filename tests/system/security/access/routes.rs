@@ -141,7 +141,7 @@ async fn check_unauthenticated(secured: &Secured) {
 }
 
 #[tokio::test]
-async fn the_rights_table_has_every_openapi_route() {
+async fn the_permission_table_has_every_openapi_route() {
     let secured = Secured::start(Setup::nodes(1), &[]).await;
     let tested: BTreeSet<_> = ROUTES.iter().map(|(route, ..)| route.split('?').next().unwrap()).collect();
     for (path, item) in secured.olga.get("/openapi.json").await.ok()["paths"].as_object().unwrap() {
@@ -152,7 +152,7 @@ async fn the_rights_table_has_every_openapi_route() {
 }
 
 #[tokio::test]
-async fn each_right_opens_its_routes_and_no_others() {
+async fn each_permission_allows_its_routes_and_no_others() {
     let secured = Secured::with_text(&RIGHTS.map(|(name, rights, _)| section(name, rights)).concat()).await;
     for (name, _, classes) in RIGHTS {
         let allowed = [LISTED, classes].concat();
@@ -180,7 +180,7 @@ async fn anonymous_callers_are_unrestricted_until_a_policy_is_enforced() {
 }
 
 #[tokio::test]
-async fn without_an_enforced_policy_only_certificates_hold_and_read() {
+async fn without_an_enforced_policy_only_callers_with_certificates_can_hold_and_read() {
     let secured = Secured::start(Setup::nodes(1), &[]).await;
     for who in ["before a text", "not enforced"] {
         check(who, &secured.certificate("billing"), &[LISTED, &[Read, ReadAny, Hold, HoldAny]].concat(), 403)

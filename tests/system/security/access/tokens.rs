@@ -34,7 +34,7 @@ async fn metric_becomes(secured: &Secured, name: &str, value: u64) {
 }
 
 #[tokio::test]
-async fn a_token_has_the_rights_of_its_section_and_the_audit_log_names_its_subject() {
+async fn a_token_has_the_permissions_of_its_section_and_the_audit_log_shows_its_subject() {
     let (issuer, secured) =
         (Issuer::start().await, Secured::start(Setup::nodes(1), &["--audit", "all"]).await);
     secured.apply(&issuer.section("ci", "hold = ['jobs*']\noperate = ['jobs*']")).await;
@@ -60,7 +60,7 @@ async fn a_token_has_the_rights_of_its_section_and_the_audit_log_names_its_subje
 }
 
 #[tokio::test]
-async fn a_wrong_token_is_refused_with_its_cause_and_gets_no_right_of_anybody() {
+async fn an_invalid_token_is_rejected_with_its_cause_and_gets_no_anonymous_permissions() {
     let issuer = Issuer::start().await;
     let secured = Secured::with_text(&(issuer.section("ci", HOLD) + "[anybody]\n" + HOLD)).await;
     let valid = json!({"iss": issuer.url, "aud": "holdfast", "sub": "ci:main", "exp": 1_u64 << 40});
@@ -102,7 +102,7 @@ async fn a_wrong_token_is_refused_with_its_cause_and_gets_no_right_of_anybody() 
 }
 
 #[tokio::test]
-async fn a_new_key_works_at_once_and_known_keys_outlast_the_issuer_and_a_restart() {
+async fn a_new_key_works_immediately_and_known_keys_survive_an_issuer_outage_and_a_restart() {
     let mut issuer = Issuer::start().await;
     let secured = Secured::with_text(&issuer.section("ci", HOLD)).await;
     let with_old_key = secured.bearer(&issuer.token("ci:main", HOUR_S));
@@ -175,7 +175,7 @@ async fn a_key_file_is_read_again_and_a_broken_one_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_password_counts_only_if_it_is_a_token_for_this_cluster() {
+async fn a_basic_auth_password_is_used_only_if_it_is_a_token_for_this_cluster() {
     let issuer = Issuer::start().await;
     let secured = Secured::with_text(&(issuer.section("ci", HOLD) + &section("deploy", HOLD))).await;
     let for_state_server =
@@ -191,7 +191,7 @@ async fn a_password_counts_only_if_it_is_a_token_for_this_cluster() {
 }
 
 #[tokio::test]
-async fn a_holder_and_a_waiter_outlast_the_token_that_they_began_with_and_a_stream_does_not() {
+async fn holders_and_waiters_outlive_their_first_identity_token_and_a_stream_does_not() {
     let (issuer, folder) = (Issuer::start().await, TempDir::new().unwrap());
     let secured = Secured::with_text(&issuer.section("ci", HOLD)).await;
     let (file, first) = (folder.path().join("token"), issuer.token("ci:main", SHORT_S));

@@ -17,7 +17,7 @@ async fn status_with(client: &Client, field: &str, words: &str) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_half_copied_certificate_stops_a_rolling_restart_and_one_that_ends_soon_does_not() {
+async fn a_half_copied_certificate_stops_a_rolling_restart_and_an_expiring_one_does_not() {
     let certs = Certs::new();
     let cluster = certs.start(Setup::nodes(1)).await;
     let olga = certs.client("olga", cluster.node(1));
@@ -48,7 +48,7 @@ async fn a_half_copied_certificate_stops_a_rolling_restart_and_one_that_ends_soo
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_clients_certificate_that_ends_soon_is_a_hint_until_it_is_renewed() {
+async fn an_expiring_client_certificate_causes_a_hint_until_it_is_renewed() {
     let certs = Certs::new();
     let cluster = certs.start(Setup::nodes(1)).await;
     let node = cluster.node(1);

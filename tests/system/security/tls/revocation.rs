@@ -72,7 +72,7 @@ async fn a_revocation_closes_the_idle_connection_and_the_wait_of_that_certificat
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_revoked_leader_loses_its_peer_connections_and_the_others_go_on() {
+async fn a_revoked_leader_loses_its_peer_connections_and_the_other_nodes_continue() {
     let machines = Machines::start().await;
     let (certs, cluster) = (&machines.certs, &machines.cluster);
     let olga = |id| certs.client("olga", cluster.node(id));
@@ -104,7 +104,7 @@ async fn a_revoked_leader_loses_its_peer_connections_and_the_others_go_on() {
 
 /// Earlier releases of `holdfast certs` wrote a CA's list only at its first revocation.
 #[tokio::test(flavor = "multi_thread")]
-async fn folders_without_a_revocation_list_keep_working() {
+async fn certificate_directories_without_a_revocation_list_keep_working() {
     let certs = Certs::new();
     let cluster = Setup { args: certs.args("only"), ..Setup::nodes(1) }.make();
     certs.issue_node_certificate(&cluster);
@@ -126,7 +126,7 @@ async fn folders_without_a_revocation_list_keep_working() {
 
 /// Earlier releases wrote no list for a new CA, so the copies of the old list outlive step 2 of a CA change.
 #[tokio::test(flavor = "multi_thread")]
-async fn folders_with_a_list_only_for_the_old_ca_keep_working() {
+async fn certificate_directories_with_a_list_only_for_the_old_ca_keep_working() {
     let certs = Certs::new();
     let cluster = Setup { args: certs.args("only"), ..Setup::nodes(1) }.make();
     certs.issue_node_certificate(&cluster);

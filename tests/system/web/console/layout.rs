@@ -4,7 +4,7 @@ use super::browser::Browser;
 use super::three_nodes;
 
 #[tokio::test]
-async fn charts_stay_aligned_and_an_outage_leaves_most_of_a_phone_for_the_page() {
+async fn charts_stay_aligned_and_the_outage_banner_stays_small_on_a_phone() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let page = Browser::open("about:blank").await;
     let cluster = three_nodes().start().await;

@@ -73,7 +73,7 @@ async fn firing(prometheus: &Prometheus, names: &str, count: u32) {
 }
 
 #[tokio::test]
-async fn every_view_and_alert_tells_the_truth_at_each_fault_of_the_scene() {
+async fn every_view_and_alert_is_accurate_at_each_fault_of_the_scenario() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     if !prometheus::is_installed()
         || !test_support::require(Path::new(PYTHON_FOLDER).exists(), "the Redis clients")

@@ -23,7 +23,7 @@ async fn sign_in_with(page: &Browser, secret: &str) {
 }
 
 #[tokio::test]
-async fn the_console_shows_locks_and_buttons_by_the_callers_rights() {
+async fn the_console_shows_locks_and_buttons_according_to_the_callers_permissions() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let secured = Secured::start(three_nodes(), &[]).await;
     let billing = section("billing", "hold = ['*']");
@@ -114,7 +114,7 @@ async fn a_new_cluster_offers_both_ways_to_sign_in_and_keeps_its_header_on_one_l
 }
 
 #[tokio::test]
-async fn the_console_takes_an_identity_token_and_says_when_it_has_expired() {
+async fn the_console_accepts_an_identity_token_and_says_when_it_has_expired() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let issuer = Issuer::start().await;
     let secured = Secured::with_text(&issuer.section("oncall", "read = ['*']")).await;

@@ -8,7 +8,7 @@ use super::browser::Browser;
 use super::{attempt, hold, hold_many, queue};
 
 #[tokio::test]
-async fn the_console_stays_small_and_right_with_100_000_locks() {
+async fn the_console_stays_small_and_correct_with_100_000_locks() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let cluster = Cluster::start(1).await;
     let client = cluster.client(1);

@@ -19,7 +19,7 @@ async fn assert_found(page: &Browser, client: &Client, lock: &str, words: &[&str
 }
 
 #[tokio::test]
-async fn the_lock_that_is_longest_without_progress_comes_first_however_many_locks_are_calm() {
+async fn the_longest_stuck_lock_is_listed_first_however_many_locks_are_healthy() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let page = Browser::open("about:blank").await;
     let cluster = Cluster::start(1).await;
@@ -111,7 +111,7 @@ async fn assert_a_chart_shows_its_values_under_the_pointer(page: &Browser) {
 }
 
 #[tokio::test]
-async fn redis_takes_and_their_refusals_show_like_those_over_http() {
+async fn redis_locks_and_their_refusals_are_shown_like_native_locks() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let page = Browser::open("about:blank").await;
     let cluster = Setup::nodes(1).with_redis().start().await;
@@ -149,7 +149,7 @@ async fn redis_takes_and_their_refusals_show_like_those_over_http() {
 }
 
 #[tokio::test]
-async fn an_operator_ends_what_a_dead_host_holds_and_a_session_on_a_phone() {
+async fn an_operator_ends_a_dead_hosts_holds_and_a_session_on_a_phone() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let page = Browser::open("about:blank").await;
     let cluster = Cluster::start(1).await;
@@ -206,7 +206,7 @@ async fn an_operator_ends_what_a_dead_host_holds_and_a_session_on_a_phone() {
 }
 
 #[tokio::test]
-async fn the_dry_run_and_the_form_show_the_living_neighbour_of_a_crashed_process() {
+async fn the_dry_run_and_the_dialog_warn_about_a_live_process_on_the_same_host() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let page = Browser::open("about:blank").await;
     let cluster = Cluster::start(1).await;

@@ -131,7 +131,7 @@ proptest! {
 
     /// The derived indexes equal those of a table restored from a snapshot.
     #[test]
-    fn life_in_the_new_cluster_goes_on_alike_on_all_its_members(
+    fn replicas_of_a_reseeded_cluster_stay_identical_and_grant_higher_fences(
         steps in steps(),
         drops in any::<bool>(),
         known in 0..20u64,

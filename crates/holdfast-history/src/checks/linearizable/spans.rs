@@ -211,7 +211,7 @@ mod tests {
     use crate::verdict::Check::Linearizable;
 
     #[test]
-    fn readers_that_come_and_go_are_right() {
+    fn overlapping_shared_holds_are_linearizable() {
         let mut story = Story::default();
         story.reader("a", 0..5, 100).granted(1);
         story.reads(2..8).sees(&[], &[]);
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_is_there_before_a_writer_has_gone_is_found() {
+    fn a_reader_seen_before_the_writer_has_released_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.reads(10..20).sees_shares(&[("b", 2, SHARED)]);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_that_leaves_out_one_after_another_has_no_moment() {
+    fn a_read_that_misses_both_of_two_overlapping_holds_is_found() {
         // `a` holds a permit until at least 999 ms and `b` from 900 ms at the latest, so the lock is never free in
         // between.
         let mut story = Story::default();
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_without_an_answer_may_have_been_done_much_later() {
+    fn a_call_without_a_response_may_take_effect_much_later() {
         let mut story = Story::default();
         story.reader("a", 0..5, 5_000).granted(1);
         story.reader("b", 10..15, 100).unknown();

@@ -18,7 +18,7 @@ fn stories() -> [Story; 2] {
 }
 
 #[test]
-fn both_kinds_may_take_turns() {
+fn redis_locks_and_native_locks_may_alternate() {
     for mut story in stories() {
         story.acquires("a", 1..5, 1_000).granted(1);
         story.takes_key("early", 10..15, 1_000).refused("held");
@@ -34,7 +34,7 @@ fn both_kinds_may_take_turns() {
 }
 
 #[test]
-fn a_grant_over_http_during_a_take_is_found() {
+fn a_native_grant_during_a_redis_lock_is_found() {
     for mut story in stories() {
         story.acquires("a", 500..505, 1_000).granted(6);
         story.assert_found(Check::OneHolder, "both");
@@ -42,7 +42,7 @@ fn a_grant_over_http_during_a_take_is_found() {
 }
 
 #[test]
-fn a_take_during_any_hold_over_http_is_found() {
+fn a_redis_lock_during_any_native_hold_is_found() {
     for (mut exclusive, (mut shared, mut permit)) in
         stories().into_iter().zip(stories().into_iter().zip(stories()))
     {
@@ -56,7 +56,7 @@ fn a_take_during_any_hold_over_http_is_found() {
 }
 
 #[test]
-fn two_takes_at_once_are_found() {
+fn two_concurrent_holders_of_a_redis_lock_are_found() {
     for mut story in stories() {
         story.extends("r", 900..905, 1_000).done();
         story.takes_key("other", 1_500..1_505, 1_000).done();
@@ -65,7 +65,7 @@ fn two_takes_at_once_are_found() {
 }
 
 #[test]
-fn a_delete_or_a_shorter_ttl_without_an_answer_may_have_ended_a_take() {
+fn a_delete_or_shorter_ttl_without_a_reply_may_have_ended_a_redis_lock() {
     for (mut deleted, mut shortened) in stories().into_iter().zip(stories()) {
         deleted.deletes("r", 200..210).unknown();
         shortened.extends("r", 200..210, 100).unknown();
@@ -77,7 +77,7 @@ fn a_delete_or_a_shorter_ttl_without_an_answer_may_have_ended_a_take() {
 }
 
 #[test]
-fn a_force_may_have_ended_a_take_unless_its_fence_is_anothers() {
+fn a_force_release_may_have_ended_a_redis_lock_unless_it_targets_another_fence() {
     for mut story in stories() {
         story.forces(200..210, 5).forced(5);
         story.acquires("a", 500..505, 1_000).granted(6);
@@ -92,7 +92,7 @@ fn a_force_may_have_ended_a_take_unless_its_fence_is_anothers() {
 }
 
 #[test]
-fn a_lost_take_is_found() {
+fn a_lost_redis_lock_is_found() {
     for (mut read, mut extended) in stories().into_iter().zip(stories()) {
         read.reads(500..505).sees(&[], &[]);
         read.assert_found(Check::NothingLost, "was told otherwise");
@@ -104,7 +104,7 @@ fn a_lost_take_is_found() {
 }
 
 #[test]
-fn a_take_that_comes_back_is_found() {
+fn a_revived_redis_lock_is_found() {
     for (mut deleted, mut expired) in stories().into_iter().zip(stories()) {
         deleted.deletes("r", 200..205).done();
         expired.extends("r", 1_200..1_205, 1_000).refused("not_holder");
@@ -116,7 +116,7 @@ fn a_take_that_comes_back_is_found() {
 }
 
 #[test]
-fn a_take_without_an_answer_may_come_after_its_delete() {
+fn a_redis_acquire_without_a_reply_may_take_effect_after_its_delete() {
     let mut story = Story::default();
     story.takes_key("r", 1..5, 1_000).unknown();
     story.deletes("r", 10..15).refused("not_holder");
@@ -127,7 +127,7 @@ fn a_take_without_an_answer_may_come_after_its_delete() {
 }
 
 #[test]
-fn a_repeated_take_may_have_two_fences() {
+fn a_redis_lock_acquired_twice_may_have_two_fences() {
     let mut story = taken(true);
     story.deletes("r", 200..205).done();
     story.takes_key("r", 300..305, 1_000).done();
@@ -136,7 +136,7 @@ fn a_repeated_take_may_have_two_fences() {
 }
 
 #[test]
-fn a_take_with_an_effect_too_many_is_found() {
+fn a_redis_acquire_with_an_extra_effect_is_found() {
     let mut story = taken(true);
     story.reads(1_200..1_205).sees(&[("r", 6)], &[]);
     story.assert_found(Check::OneEffect, "has fences 5 and 6");
@@ -148,7 +148,7 @@ fn a_take_with_an_effect_too_many_is_found() {
 }
 
 #[test]
-fn a_take_with_a_known_fence_keeps_the_order_of_fences_and_expires() {
+fn a_redis_lock_with_a_known_fence_is_checked_for_fence_order_and_expiry() {
     let mut story = taken(true);
     story.healthy(0);
     story.at("other").acquires("a", 1..5, 1_000).granted(9);
@@ -159,7 +159,7 @@ fn a_take_with_a_known_fence_keeps_the_order_of_fences_and_expires() {
 }
 
 #[test]
-fn a_take_that_passes_a_waiter_is_found() {
+fn a_redis_lock_that_overtakes_a_waiter_is_found() {
     let mut story = Story::default();
     story.healthy(0);
     story.acquires("a", 5_000..5_005, 1_000).granted(1);

@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_next_batch_leaves_when_one_comes_back() {
+    async fn the_next_batch_is_sent_when_an_earlier_batch_completes() {
         let mut slots = Slots::for_log();
         let (first, _second, begin) = (slots.take(), slots.take(), Instant::now());
         let back = async {

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_turn_comes_when_all_earlier_writers_of_its_keys_have_left() {
+    fn a_call_proceeds_when_all_earlier_writers_of_its_keys_have_left() {
         let turns = Turns::default();
         let join =
             |names: &str| turns.join(names.bytes().map(|name| Key::new(0, &[name]).unwrap()).collect());

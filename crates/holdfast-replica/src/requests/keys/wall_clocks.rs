@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_wrong_clock_of_three_moves_the_time_in_neither_direction() {
+    fn one_wrong_clock_of_three_does_not_shift_the_agreed_time() {
         let agreed = |offsets: &[i64]| {
             let mut offsets: Vec<_> =
                 offsets.iter().map(|ms| Offset { at_least: *ms, at_most: *ms }).collect();

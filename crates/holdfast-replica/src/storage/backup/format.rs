@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn another_format_is_named() {
+    fn an_unknown_backup_format_is_reported_with_its_number() {
         let mut other = file();
         other[8] = 9;
         assert!(read_all(&other).unwrap_err().to_string().contains("format 9"));

@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_that_is_closed_waits_for_nothing() {
+    fn a_closed_lane_does_not_retry_a_stuck_write() {
         let folder = tempfile::tempdir().unwrap();
         let (open, closed) = channel();
         drop(open);

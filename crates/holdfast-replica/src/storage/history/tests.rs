@@ -97,7 +97,7 @@ impl Node {
 }
 
 #[test]
-fn two_releases_a_second_fill_whole_blocks_and_push_nothing_out() {
+fn two_releases_a_second_fill_whole_blocks_and_evict_nothing() {
     let mut node = Node::with_limit(BYTES_MAX);
     node.hold("nightly", 1);
     for _ in 0..9_000 {
@@ -110,7 +110,7 @@ fn two_releases_a_second_fill_whole_blocks_and_push_nothing_out() {
 }
 
 #[test]
-fn a_busy_lock_pushes_out_only_its_own_endings() {
+fn a_busy_lock_evicts_only_its_own_history() {
     let mut node = Node::with_limit(1 << 20);
     node.hold("nightly", 3);
     for _ in 0..12 {
@@ -134,7 +134,7 @@ fn a_busy_lock_pushes_out_only_its_own_endings() {
 
 /// Checks the retention that the manual states, with the production size limit.
 #[test]
-fn five_new_names_a_second_leave_a_night_beside_a_busy_lock() {
+fn a_nightly_hold_survives_twelve_hours_of_new_names_and_a_busy_lock() {
     let mut node = Node::with_limit(BYTES_MAX);
     node.table = LockTable::bootstrap(ClusterId(1), [], BEGUN_MS); // Gives fences a realistic size.
     node.apply(vec![Op::Reopen { unix_ms: BEGUN_MS }, Op::RecordWallClock { unix_ms: BEGUN_MS }]);
@@ -153,7 +153,7 @@ fn five_new_names_a_second_leave_a_night_beside_a_busy_lock() {
 }
 
 #[test]
-fn new_names_push_out_a_newest_ending_last_and_the_answer_says_since_when() {
+fn new_names_evict_a_locks_newest_record_last_and_the_search_reports_its_start_time() {
     let mut node = Node::with_limit(1 << 20);
     node.hold("nightly", 3);
     let mut lengths = Vec::new();
@@ -177,7 +177,7 @@ fn new_names_push_out_a_newest_ending_last_and_the_answer_says_since_when() {
 }
 
 #[test]
-fn an_ending_is_stored_for_30_days_at_a_low_and_a_high_rate() {
+fn a_past_hold_is_stored_for_30_days_at_a_low_and_a_high_rate() {
     for holds_a_day in [1, 2_000] {
         let mut node = Node::with_limit(1 << 20);
         let is_stored = |node: &Node| read_block(&node.blocks()[0])[0].lock.as_str() == "monthly";
@@ -196,7 +196,7 @@ fn an_ending_is_stored_for_30_days_at_a_low_and_a_high_rate() {
 }
 
 #[test]
-fn a_hold_that_is_stored_without_a_time_shows_one_later_and_ages() {
+fn a_hold_stored_without_a_wall_clock_time_gets_one_later_and_ages_out() {
     let mut node = Node::with_limit(BYTES_MAX);
     node.table = LockTable::default();
     node.hold("first", 1);
@@ -227,7 +227,7 @@ fn a_node_does_not_claim_to_have_searched_the_time_that_it_missed() {
 }
 
 #[test]
-fn a_store_of_an_older_program_is_read_whole_and_keeps_its_format_until_version_5() {
+fn a_store_of_an_older_version_is_read_whole_and_keeps_its_format_until_version_5() {
     let mut node = Node::new(ClusterVersion::FOURTH, BYTES_MAX);
     node.hold("old", 5);
     // Simulates the older version, which wrote one block per second. Its first block has been trimmed.
@@ -247,7 +247,7 @@ fn a_store_of_an_older_program_is_read_whole_and_keeps_its_format_until_version_
 }
 
 #[test]
-fn a_recovery_repeats_no_ending() {
+fn a_recovery_duplicates_no_history_record() {
     let mut node = Node::with_limit(BYTES_MAX);
     node.hold("job", 2);
     node.pass(1_000);

@@ -57,7 +57,7 @@ fn a_new_log_is_empty_and_says_that_it_is_new() {
 }
 
 #[test]
-fn everything_is_there_after_a_power_cut_and_the_boots_are_counted() {
+fn the_vote_and_entries_survive_a_power_cut_and_boots_are_counted() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     write(|done| log.set_vote(Bytes::from_static(b"vote"), done)).unwrap();
@@ -128,7 +128,7 @@ fn a_power_cut_during_a_segment_rewrite_loses_nothing_durable() {
 }
 
 #[test]
-fn a_truncation_holds_and_the_log_goes_on_from_there() {
+fn a_truncation_is_durable_and_the_log_continues_from_there() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append_one_by_one(&log, 0..40);
@@ -183,7 +183,7 @@ fn the_purge_point_is_a_segment_boundary() {
 }
 
 #[test]
-fn a_segment_that_could_not_be_removed_goes_before_any_newer_one() {
+fn a_segment_whose_removal_failed_is_removed_by_the_next_purge() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append_one_by_one(&log, 0..100);
@@ -199,7 +199,7 @@ fn a_segment_that_could_not_be_removed_goes_before_any_newer_one() {
 }
 
 #[test]
-fn a_purge_beyond_the_end_moves_the_log_there() {
+fn a_purge_beyond_the_last_entry_advances_the_first_index() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append(&log, 0..10, 1);
@@ -260,7 +260,7 @@ fn a_callback_may_write_again() {
 }
 
 #[test]
-fn bytes_since_counts_the_records_behind_an_entry() {
+fn bytes_since_counts_the_records_after_an_entry() {
     let disk = Arc::new(MemoryDisk::new());
     let (log, _) = open(&disk);
     append_one_by_one(&log, 0..3);

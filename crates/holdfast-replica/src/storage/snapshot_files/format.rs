@@ -141,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_gives_its_index_and_other_names_none() {
+    fn only_a_snapshot_file_name_parses_to_an_index() {
         let point = LogPoint { index: 42, id: Bytes::from_static(b"3-1-42") };
         let name = file_name(&point);
         assert_eq!(index_of_file(&name), Some(42));

@@ -121,7 +121,7 @@ fn any_missing_tail_is_noticed() {
 }
 
 #[test]
-fn old_snapshots_go_but_not_one_that_is_being_read() {
+fn old_snapshots_are_deleted_unless_they_are_being_read() {
     let disk = Arc::new(MemoryDisk::new());
     let (files, _) = open(&disk);
     let held = write(&files, 1);

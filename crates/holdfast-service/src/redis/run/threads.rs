@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_runtime_goes_on_while_the_work_blocks() {
+    async fn blocking_work_does_not_block_the_runtime() {
         let (sender, receiver) = mpsc::channel();
         let work = on_own_thread(async move { receiver.recv_timeout(Duration::from_secs(30)) });
         let (received, _) = tokio::join!(work, async { sender.send(7) });
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn work_that_nobody_awaits_is_dropped() {
+    async fn work_is_cancelled_when_its_future_is_dropped() {
         let (sender, dropped) = oneshot::channel::<()>();
         let work = async move {
             let _sender = sender;

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_script_that_creates_a_key_counts_as_a_take_and_a_renewal_or_a_release_does_not() {
+    fn a_script_that_creates_a_key_counts_as_an_acquire_but_a_renewal_or_release_does_not() {
         for (text, is_take) in [
             ("return redis.call('SET', KEYS[1], ARGV[1], 'NX')", true),
             (r#"if not redis.call("get", KEYS[1]) then redis.call("set", KEYS[1], ARGV[1]) end"#, true),
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_script_that_was_unused_for_longest_makes_room() {
+    fn the_least_recently_used_script_is_evicted() {
         let (cache, text) = (ScriptCache::default(), |number| Bytes::from(format!("return {number}")));
         let has = |number| cache.get(sha1_hex(&text(number)).as_bytes()).is_some();
         (0..SCRIPTS_MAX).for_each(|number| cache.add_text(text(number)));

@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn the_instance_that_was_unused_for_longest_makes_room() {
+    fn the_least_recently_used_instance_is_evicted() {
         let keys = SpringKeys::default();
         let key = |number: usize| format!("{number}:job").into_bytes();
         for number in (0..INSTANCES_MAX).chain([0, INSTANCES_MAX]) {

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_has_arrived_once_it_votes_and_is_up_to_date() {
+    fn a_join_is_complete_once_the_node_is_a_voter_and_up_to_date() {
         assert_eq!(Stage::of(Some(&member(true, Some(100)))), Stage::Voter);
         assert_eq!(Stage::of(Some(&member(true, Some(101)))), Stage::Behind { voter: true, lag: Some(101) });
         assert_eq!(Stage::of(Some(&member(true, None))), Stage::Behind { voter: true, lag: None });

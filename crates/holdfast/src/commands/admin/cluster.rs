@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_leader_the_status_says_so_and_with_check_whatever_is_wrong() {
+    fn status_fails_when_the_cluster_is_down_and_with_check_also_when_it_is_degraded() {
         for (leader_id, health, plain, checked) in [
             (Some(1), "ok", 0, 0),
             (Some(1), "degraded", 0, OTHER),

@@ -452,7 +452,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_blamed_on_another_user_only_if_it_outlasts_the_zombies() {
+    fn a_forbidden_signal_is_blamed_on_another_user_only_after_zombies_are_reaped() {
         let zombies = Cell::new(2);
         let as_macos = || if zombies.get() > 0 { Delivery::Forbidden } else { Delivery::Gone };
         assert_eq!(signal_past_zombies(3, as_macos, || zombies.set(zombies.get() - 1)), Delivery::Gone);

@@ -132,7 +132,7 @@ mod tests {
     const REQUIRED: [&str; 4] = ["--node-id", "1", "--data-dir", "d"];
 
     #[test]
-    fn the_documents_table_of_options_is_the_one_that_is_generated() {
+    fn the_documented_option_table_matches_the_generated_table() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
         let document = std::fs::read_to_string(path).unwrap();
         // The page states the rule for variables and keys once, and omits their columns.
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn every_option_has_its_variable_and_its_key_and_every_key_its_option() {
+    fn every_option_has_an_environment_variable_and_a_file_key_and_vice_versa() {
         let keys = keys();
         for option in options(Cli::command()) {
             let (flag, key) = (flag(&option), key(&option));

@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_restarted_has_no_rate_until_it_is_looked_at_again() {
+    fn a_restarted_node_has_no_rate_until_its_next_sample() {
         let mut model = Model::default();
         model.take_sample(sample(1, &[(1, metrics(100.0, 4.0)), (2, metrics(100.0, 4.0))]));
         model.take_sample(sample(2, &[(1, metrics(3.0, 0.0)), (2, metrics(101.0, 4.0))]));
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_histogram_of_syncs_gives_the_time_that_99_of_100_kept() {
+    fn the_fsync_histogram_gives_the_99th_percentile() {
         let buckets =
             |counts: [f64; 3]| vec![(0.001, counts[0]), (0.01, counts[1]), (f64::INFINITY, counts[2])];
         let syncs = |counts| Fsyncs { buckets: buckets(counts), count: 0.0, seconds: 0.0 };
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_choice_stays_within_the_list() {
+    fn the_selection_stays_within_the_list() {
         let mut model = Model::default();
         model.select(5);
         assert_eq!(model.selected, None);

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_behind_a_torn_one_is_a_line_of_its_own() {
+    fn the_line_after_a_partial_write_starts_on_a_new_line() {
         /// A fake disk with limited space.
         struct Disk(usize, Vec<u8>);
         impl Write for Disk {

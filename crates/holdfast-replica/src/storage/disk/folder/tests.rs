@@ -60,7 +60,7 @@ fn jobs_that_queue_up_behind_a_busy_lane_share_one_sync() {
 }
 
 #[test]
-fn a_failed_write_closes_its_lane_for_ever_and_no_other() {
+fn a_failed_write_permanently_closes_only_its_own_lane() {
     let folder = tempfile::tempdir().unwrap();
     let disk = FolderDisk::open(folder.path()).unwrap();
     assert!(do_all(&disk, vec![append("missing", b"x"), sync("missing")]).is_err());

@@ -20,7 +20,7 @@ fn do_all(disk: &MemoryDisk, ops: Vec<DiskOp>) -> io::Result<()> {
 }
 
 #[test]
-fn a_crash_takes_unsynced_bytes_and_may_tear_the_last_write() {
+fn a_crash_loses_unsynced_bytes_and_may_tear_the_last_write() {
     let disk = MemoryDisk::new();
     do_all(&disk, vec![create("a"), append("a", b"one"), sync("a"), DiskOp::SyncDir]).unwrap();
     do_all(&disk, vec![append("a", b"two"), append("a", b"three")]).unwrap();

@@ -95,7 +95,7 @@ fn a_store_that_sled_finds_empty_but_once_had_content_is_damaged() {
 }
 
 #[test]
-fn a_half_written_file_of_sleds_does_not_keep_it_from_opening() {
+fn a_half_written_sled_file_does_not_prevent_opening() {
     let folder = filled();
     fs::write(folder.path().join("node-store").join("snap.0000000000000009.generating"), b"half").unwrap();
     let store = SledNodeStore::open(folder.path()).unwrap();
@@ -127,7 +127,7 @@ fn a_node_runs_without_a_store_that_cannot_be_opened() {
 }
 
 #[test]
-fn changes_of_the_history_are_readable_at_once_and_after_a_reopen() {
+fn history_changes_are_readable_immediately_and_after_a_reopen() {
     let folder = tempfile::tempdir().unwrap();
     let block = |byte: u8| Some(Bytes::from(vec![byte; 100]));
     let all = |store: &SledNodeStore| -> Vec<_> {

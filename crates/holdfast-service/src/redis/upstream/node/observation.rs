@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_take_and_a_renewal_explain_a_value_and_a_refused_take_does_not() {
+    fn an_acquire_or_renewal_explains_an_upstream_write_and_a_refused_acquire_does_not() {
         let mut observation = Observation::new();
         observation.add_change(b"job", None, held(1, 900));
         observation.add_change(b"job", held(2, 300), held(2, 900));

@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_odd_name_is_kept_among_many_similar_ones() {
+    fn an_unusual_name_is_kept_among_many_similar_names() {
         let mut notes = Notes::default();
         for order in 0..20_000 {
             notes.add_name(format!("app:order:{order}:lock").as_bytes());
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_generation_keeps_what_is_noted_before_the_node_applies_it() {
+    fn a_new_generation_keeps_traffic_recorded_before_the_node_applies_it() {
         let mut notes = Notes::default();
         notes.add_unsupported("before");
         notes.begin_generation(1);

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_password_file_works_as_editors_save_it_or_names_its_fault() {
+    fn a_password_file_may_have_a_bom_and_crlf_and_other_problems_are_explained() {
         assert_eq!(password_in(b"\xef\xbb\xbfopen sesame\r\n"), Ok(&b"open sesame"[..]));
         assert_eq!(password_in(b"\n"), Err("is empty"));
         assert!(password_in(b"\xff\xfea\0").unwrap_err().contains("UTF-16"));

@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wildcard_is_only_where_the_names_differ() {
+    fn suggested_patterns_have_a_wildcard_only_where_the_names_differ() {
         assert_eq!(advice(["order:17:lock"]), "order:17:lock");
         assert_eq!(advice(["v2:order:17:lock", "v2:order:180:lock", "fence"]), "fence v2:order:*:lock");
         assert_eq!(advice(["job-17", "job-18"]), "job-*[0-9]");
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_and_binary_names_match_themselves() {
+    fn suggested_patterns_escape_glob_characters_and_match_binary_names() {
         assert_eq!(advice([&b"a*[\\'\n\xff"[..]]), r"a\*\[\\???");
     }
 }

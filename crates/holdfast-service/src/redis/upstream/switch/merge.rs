@@ -349,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn an_option_confirms_only_its_own_loss() {
+    fn each_hand_back_option_permits_only_its_own_kind_of_data_loss() {
         let new_redis = HandBackRequest { new_redis: true, ..HandBackRequest::default() };
         let confirmed = HandBackRequest { new_redis: true, overwrite: true, ..HandBackRequest::default() };
         let successor = HandBackRequest {

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_promises_nothing_is_unknown() {
+    fn an_inconclusive_response_is_recorded_as_an_unknown_outcome() {
         let plain = attempt(Kind::Single(HoldOptions::default()), &["a"]);
         for (status, body) in [
             (200, Value::Null),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_of_many_locks_is_about_the_one_that_it_names() {
+    fn a_multi_lock_refusal_applies_to_the_lock_that_it_reports() {
         let many = attempt(Kind::Many, &["a", "b"]);
         let expected =
             [Code::InvalidArgument, Code::LeaseForced].map(|code| Some(Outcome::Refused(code.into())));

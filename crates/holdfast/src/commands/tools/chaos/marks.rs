@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_is_a_mark_with_the_rest_as_its_text() {
+    fn a_line_is_parsed_as_a_mark_kind_followed_by_its_text() {
         let mark = |text: &str| Mark { at_ns: 7, text: text.into() };
         assert_eq!(parse("fault node 2").unwrap()(7), Entry::Fault(mark("node 2")));
         assert_eq!(parse("healthy").unwrap()(7), Entry::Healthy(mark("")));

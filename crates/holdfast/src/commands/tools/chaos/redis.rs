@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_loading_among_the_errors_is_a_refusal() {
+    fn loading_is_the_only_error_reply_that_counts_as_a_refusal() {
         assert_eq!(Call::Delete.outcome("-LOADING no leader"), Outcome::Refused(Code::NoLeader.into()));
         for reply in ["-ERR the outcome is unknown", ":2", "HTTP/1.1 400 Bad Request"] {
             assert!(matches!(Call::Take(500).outcome(reply), Outcome::Unknown { .. }), "{reply}");

@@ -184,7 +184,7 @@ fn a_cluster_without_a_leader_says_so_and_why() {
 }
 
 #[test]
-fn no_answer_at_all_is_shown_as_such() {
+fn an_unresponsive_cluster_is_shown_as_such() {
     let mut model = Model::default();
     model.take_sample(Sample {
         at: Duration::ZERO,
@@ -207,7 +207,7 @@ fn the_selected_lock_and_a_pause_are_shown() {
 }
 
 #[test]
-fn no_size_of_the_screen_is_too_small_and_none_is_left_out_of_a_line() {
+fn no_line_overflows_at_any_screen_size() {
     for (width, height) in [(1, 1), (3, 2), (10, 5), (40, 10), (79, 23), (300, 100)] {
         let frame = frame(&busy(), width, height);
         for line in frame.lines() {
