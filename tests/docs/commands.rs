@@ -14,7 +14,7 @@ const ENDS: [&str; 10] = ["--", "|", "||", "&&", ";", "&", "#", ">", "<", "…"]
 /// The Markdown and YAML files that may show commands.
 fn documents() -> Vec<PathBuf> {
     let is_document = |path: &PathBuf| path.extension().is_some_and(|it| it == "md" || it == "yml");
-    let folders = [
+    let directories = [
         "",
         "docs",
         "docs/clients",
@@ -30,8 +30,8 @@ fn documents() -> Vec<PathBuf> {
         "examples/invoices",
         "examples/warehouse",
     ];
-    let files = folders.iter().flat_map(|folder| {
-        let entries = std::fs::read_dir(root().join(folder)).expect("the folder is there");
+    let files = directories.iter().flat_map(|directory| {
+        let entries = std::fs::read_dir(root().join(directory)).expect("the folder is there");
         entries.map(|entry| entry.expect("an entry can be read").path()).collect::<Vec<_>>()
     });
     files.filter(|path| path.is_file()).filter(is_document).collect()

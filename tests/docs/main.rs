@@ -86,10 +86,10 @@ fn stdout(output: &Output) -> String {
 #[test]
 fn the_curl_calls_of_the_readme_print_what_it_shows() {
     let dev = Dev::start();
-    let answers = stdout(&dev.run(&block("sh", "/acquire")));
-    let answers: Vec<serde_json::Value> =
-        answers.lines().map(|line| serde_json::from_str(line).expect("one answer a line")).collect();
-    let [acquired, read, renewed, released] = answers.as_slice() else { panic!("{answers:?}") };
+    let responses = stdout(&dev.run(&block("sh", "/acquire")));
+    let responses: Vec<serde_json::Value> =
+        responses.lines().map(|line| serde_json::from_str(line).expect("one answer a line")).collect();
+    let [acquired, read, renewed, released] = responses.as_slice() else { panic!("{responses:?}") };
     let mut shown: serde_json::Value = serde_json::from_str(&block("json", "host-a-attempt-0001")).unwrap();
     shown["fence"] = acquired["fence"].clone(); // Each cluster has fences of its own.
     assert_eq!(*acquired, shown);

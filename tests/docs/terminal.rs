@@ -14,7 +14,7 @@ const ID_LEN_MIN: usize = 15;
 
 /// A shell in an empty directory. Variables persist between commands.
 pub(crate) struct Terminal {
-    folder: TempDir,
+    directory: TempDir,
     endpoint: String,
     /// Maps the page's addresses, paths, fences and tokens to those of this run.
     replacements: BTreeMap<String, String>,
@@ -24,9 +24,9 @@ pub(crate) struct Terminal {
 
 impl Terminal {
     pub(crate) fn new(endpoint: String) -> Self {
-        let folder = TempDir::new().unwrap();
-        std::fs::write(folder.path().join("variables"), "").unwrap();
-        Self { folder, endpoint, replacements: BTreeMap::new(), background: Vec::new() }
+        let directory = TempDir::new().unwrap();
+        std::fs::write(directory.path().join("variables"), "").unwrap();
+        Self { directory, endpoint, replacements: BTreeMap::new(), background: Vec::new() }
     }
 
     pub(crate) fn replace(&mut self, shown: &str, actual: &str) {
@@ -50,11 +50,11 @@ impl Terminal {
         }
         let output = self.shell(&format!("{command} || exit\nexport -p >variables")).output().unwrap();
         let printed = if shown.starts_with("holdfast:") { &output.stderr } else { &output.stdout };
-        let is_right = match shown {
+        let is_correct = match shown {
             "" => output.status.success(),
             _ => self.compare(shown, &String::from_utf8_lossy(printed)),
         };
-        is_right.then_some(()).ok_or(format!("{command}: {output:?}"))
+        is_correct.then_some(()).ok_or(format!("{command}: {output:?}"))
     }
 
     /// Starts a command in the background, and returns its first lines.
@@ -67,7 +67,7 @@ impl Terminal {
     fn shell(&self, lines: &str) -> Command {
         let mut command = shell(&format!("set -a; . ./variables\n{lines}"));
         command
-            .current_dir(&self.folder)
+            .current_dir(&self.directory)
             .env("HOLDFAST_ENDPOINTS", &self.endpoint)
             .env("HOLDFAST_TIMEOUT", "60s");
         command

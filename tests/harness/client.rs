@@ -16,8 +16,8 @@ use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde_json::{Value, json};
 
-use crate::answer::{Answer, NoAnswer, Reply};
 use crate::attempt::Attempt;
+use crate::response::{NoResponse, Reply, Response};
 
 /// The service must respond within the requested wait plus this time.
 const OWED_WITHIN: Duration = Duration::from_secs(5);
@@ -41,8 +41,11 @@ impl Client {
     ///
     /// # Panics
     /// If the folder is not valid.
-    pub fn with_certificates(url: impl Into<String>, folder: &Path) -> Self {
-        Self::with_tls(url, Certificates::open(folder).expect("the test has made the folder").client_config())
+    pub fn with_certificates(url: impl Into<String>, directory: &Path) -> Self {
+        Self::with_tls(
+            url,
+            Certificates::open(directory).expect("the test has made the folder").client_config(),
+        )
     }
 
     fn with_tls(url: impl Into<String>, tls: ClientConfig) -> Self {
@@ -134,17 +137,17 @@ impl Client {
         for (name, value) in headers {
             request = request.header(*name, *value);
         }
-        let request = request.body(Full::new(body)).map_err(|error| NoAnswer::Broken(error.to_string()))?;
+        let request = request.body(Full::new(body)).map_err(|error| NoResponse::Broken(error.to_string()))?;
         match tokio::time::timeout(wait + OWED_WITHIN + SLACK, self.exchange(request)).await {
-            Ok(Ok((status, headers, body))) => Ok(Answer { status, headers, body, took: begun.elapsed() }),
-            Ok(Err(why)) => Err(NoAnswer::Broken(why)),
-            Err(_) => Err(NoAnswer::Silent(begun.elapsed())),
+            Ok(Ok((status, headers, body))) => Ok(Response { status, headers, body, took: begun.elapsed() }),
+            Ok(Err(why)) => Err(NoResponse::Broken(why)),
+            Err(_) => Err(NoResponse::Silent(begun.elapsed())),
         }
     }
 
     async fn exchange(&self, request: Request<Full<Bytes>>) -> Result<(u16, HeaderMap, Value), String> {
-        let answer = self.pool.request(request).await.map_err(|error| format!("{error:?}"))?;
-        let (head, body) = answer.into_parts();
+        let response = self.pool.request(request).await.map_err(|error| format!("{error:?}"))?;
+        let (head, body) = response.into_parts();
         let bytes = body.collect().await.map_err(|error| error.to_string())?.to_bytes();
         let text = || Value::String(String::from_utf8_lossy(&bytes).into_owned());
         let value = serde_json::from_slice(&bytes).unwrap_or_else(|_| text());

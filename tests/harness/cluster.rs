@@ -7,10 +7,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 use test_support::{PATIENCE, eventually, let_pass};
 
-use crate::answer::Answer;
 use crate::client::Client;
 use crate::node::Node;
 use crate::ports::LoopbackHost;
+use crate::response::Response;
 use crate::retrying_client::RetryingClient;
 
 /// The configuration of a test cluster.
@@ -47,7 +47,8 @@ impl Setup {
     /// # Panics
     /// If no disk space or ports are available.
     pub fn make(&self) -> Cluster {
-        let folder = TempDir::with_prefix("holdfast-test-").expect("there is a folder for temporary files");
+        let directory =
+            TempDir::with_prefix("holdfast-test-").expect("there is a folder for temporary files");
         let host = LoopbackHost::choose();
         let mut addresses = host.reserve(2 * self.nodes);
         let spare = addresses.split_off(self.nodes);
@@ -58,14 +59,14 @@ impl Setup {
         args.extend(self.args.iter().cloned());
         let node = |(at, id): (_, u64)| {
             let index = usize::try_from(id).expect("there are few nodes") - 1;
-            let own = || folder.path().join(format!("node-{id}"));
+            let own = || directory.path().join(format!("node-{id}"));
             let data_dir = self.data_dirs.get(index).cloned().unwrap_or_else(own);
             let node =
-                Node::new(id, at, data_dir, folder.path().join(format!("node-{id}.log")), args.clone());
+                Node::new(id, at, data_dir, directory.path().join(format!("node-{id}.log")), args.clone());
             if self.has_redis { node.with_redis(spare[index].client, spare[index].peer) } else { node }
         };
         let nodes = addresses.into_iter().zip(1..).map(node).collect();
-        Cluster { nodes, folder, host, log_level: self.log_level.clone() }
+        Cluster { nodes, directory, host, log_level: self.log_level.clone() }
     }
 
     /// Creates and starts the cluster, and waits until all nodes are ready.
@@ -81,7 +82,7 @@ impl Setup {
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Node>,
-    folder: TempDir,
+    directory: TempDir,
     host: LoopbackHost,
     log_level: String,
 }
@@ -138,8 +139,8 @@ impl Cluster {
         let at = self.host.reserve(1).remove(0);
         let name = format!("newcomer-{id}-{}", at.peer.port());
         args.extend(["--log-level".into(), self.log_level.clone()]);
-        let log = self.folder.path().join(format!("{name}.log"));
-        Node::new(id, at, self.folder.path().join(name), log, args)
+        let log = self.directory.path().join(format!("{name}.log"));
+        Node::new(id, at, self.directory.path().join(name), log, args)
     }
 
     /// Adds a node to this `Cluster`.
@@ -153,8 +154,8 @@ impl Cluster {
     }
 
     /// A temporary directory that is removed with the cluster.
-    pub fn folder(&self) -> &std::path::Path {
-        self.folder.path()
+    pub fn directory(&self) -> &std::path::Path {
+        self.directory.path()
     }
 
     /// Starts every node that does not run.
@@ -209,8 +210,8 @@ impl Cluster {
             .get("/v1/cluster")
             .await
             .ok()
-            .filter(Answer::is_ok)
-            .map(|answer| ClusterView(answer.body))
+            .filter(Response::is_ok)
+            .map(|response| ClusterView(response.body))
     }
 
     /// The cluster's identity, as soon as a node has learnt it.
@@ -244,10 +245,10 @@ impl Cluster {
             // Query the nodes concurrently, because a digest can take longer than the leader's tick interval.
             let ask = async |id: &u64| self.client(*id).get("/debug/digest").await;
             let mut digests = Vec::new();
-            for answer in futures_util::future::join_all(ids.iter().map(ask)).await {
-                let answer = answer.ok().filter(Answer::is_ok)?;
-                let digest = answer.body["digest"].as_str()?.to_owned();
-                digests.push((answer.body["applied_index"].as_u64()?, digest));
+            for response in futures_util::future::join_all(ids.iter().map(ask)).await {
+                let response = response.ok().filter(Response::is_ok)?;
+                let digest = response.body["digest"].as_str()?.to_owned();
+                digests.push((response.body["applied_index"].as_u64()?, digest));
             }
             let (index, digest) = digests[0].clone();
             if digests.iter().any(|other| other.0 != index) {

@@ -222,14 +222,14 @@ impl Node {
     pub async fn alive(&self, within: Duration) {
         let what = format!("node {} answers", self.id);
         let is_open = async || {
-            self.client.get("/readyz").await.ok().filter(|answer| answer.body["request_id"] != "opening")
+            self.client.get("/readyz").await.ok().filter(|response| response.body["request_id"] != "opening")
         };
         eventually(within, &what, is_open).await;
     }
 
     /// Whether the node reports that it is ready.
     pub async fn is_ready(&self) -> bool {
-        self.client.get("/readyz").await.is_ok_and(|answer| answer.is_ok())
+        self.client.get("/readyz").await.is_ok_and(|response| response.is_ok())
     }
 
     /// Waits until the node's log has these words.

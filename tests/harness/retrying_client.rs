@@ -8,9 +8,9 @@ use serde_json::Value;
 use test_support::PATIENCE;
 use tokio::time::{Instant, sleep};
 
-use crate::answer::{Answer, Reply};
 use crate::attempt::Attempt;
 use crate::client::{Client, encode_segment};
+use crate::response::{Reply, Response};
 
 /// The delay between retries.
 const PAUSE: Duration = Duration::from_millis(10);
@@ -29,33 +29,33 @@ impl RetryingClient {
     }
 
     /// Acquires a lock, retrying until the outcome is known.
-    pub async fn acquire(&self, attempt: &Attempt) -> Answer {
-        self.retry_until_answered(Ask::Acquire(attempt)).await
+    pub async fn acquire(&self, attempt: &Attempt) -> Response {
+        self.retry_until_outcome(Ask::Acquire(attempt)).await
     }
 
     /// Renews a lease, retrying until the outcome is known.
-    pub async fn renew(&self, attempt: &Attempt) -> Answer {
-        self.retry_until_answered(Ask::Renew(attempt)).await
+    pub async fn renew(&self, attempt: &Attempt) -> Response {
+        self.retry_until_outcome(Ask::Renew(attempt)).await
     }
 
     /// Releases a lock, retrying until the outcome is known.
-    pub async fn release(&self, attempt: &Attempt) -> Answer {
-        self.retry_until_answered(Ask::Release(attempt)).await
+    pub async fn release(&self, attempt: &Attempt) -> Response {
+        self.retry_until_outcome(Ask::Release(attempt)).await
     }
 
     /// Reads a lock's state linearizably.
-    pub async fn lock(&self, name: &str) -> Answer {
-        self.retry_until_answered(Ask::Lock(name)).await
+    pub async fn lock(&self, name: &str) -> Response {
+        self.retry_until_outcome(Ask::Lock(name)).await
     }
 
     /// Sends an idempotent `POST` request, which may block for up to `wait`.
-    pub async fn post(&self, path: &str, body: &Value, wait: Duration) -> Answer {
-        self.retry_until_answered(Ask::Post(path, body, wait)).await
+    pub async fn post(&self, path: &str, body: &Value, wait: Duration) -> Response {
+        self.retry_until_outcome(Ask::Post(path, body, wait)).await
     }
 
     /// Sends a `GET` request.
-    pub async fn get(&self, path: &str) -> Answer {
-        self.retry_until_answered(Ask::Page(path)).await
+    pub async fn get(&self, path: &str) -> Response {
+        self.retry_until_outcome(Ask::Page(path)).await
     }
 
     /// Lists all locks whose names start with `prefix`, following pagination.
@@ -63,7 +63,7 @@ impl RetryingClient {
         let (mut locks, mut after) = (Vec::new(), String::new());
         loop {
             let path = format!("/v1/locks?prefix={}&limit=1000{after}", encode_segment(prefix));
-            let page = self.retry_until_answered(Ask::Page(&path)).await.ok();
+            let page = self.retry_until_outcome(Ask::Page(&path)).await.ok();
             locks.extend(page.body["locks"].as_array().into_iter().flatten().cloned());
             match page.body["next"].as_str() {
                 Some(next) => after = format!("&after={}", encode_segment(next)),
@@ -73,13 +73,13 @@ impl RetryingClient {
     }
 
     /// Retries the request on successive nodes until the outcome is known.
-    async fn retry_until_answered(&self, ask: Ask<'_>) -> Answer {
+    async fn retry_until_outcome(&self, ask: Ask<'_>) -> Response {
         let deadline = Instant::now() + ask.wait() + PATIENCE;
         loop {
             let at = self.at.load(Ordering::Relaxed);
             let reply = ask.of(&self.clients[at]).await;
             match reply {
-                Ok(answer) if !answer.is_unanswered() => return answer,
+                Ok(response) if !response.has_no_outcome() => return response,
                 _ => self.at.store((at + 1) % self.clients.len(), Ordering::Relaxed),
             }
             assert!(Instant::now() < deadline, "no node completed {ask:?}; last response: {reply:?}");

@@ -170,10 +170,10 @@ fn no_mutex_of_the_service_can_be_poisoned() {
 }
 
 /// The public methods in a folder of the service, each with its file and its text.
-fn public_methods(folder: &str) -> Vec<(String, String)> {
-    let folder = Path::new("crates/holdfast-service/src").join(folder);
+fn public_methods(directory: &str) -> Vec<(String, String)> {
+    let directory = Path::new("crates/holdfast-service/src").join(directory);
     let mut methods = Vec::new();
-    for path in files::with_ending(".rs").iter().filter(|path| path.starts_with(&folder)) {
+    for path in files::with_ending(".rs").iter().filter(|path| path.starts_with(&directory)) {
         for rest in files::text(path)
             .split("\n    pub ")
             .filter(|rest| rest.starts_with("async fn") || rest.starts_with("fn"))

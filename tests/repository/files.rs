@@ -15,8 +15,8 @@ pub(crate) fn with_ending(ending: &str) -> Vec<PathBuf> {
     found.iter().map(|path| path.strip_prefix(&root).unwrap().to_owned()).collect()
 }
 
-fn collect(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+fn collect(directory: &Path, ending: &str, found: &mut Vec<PathBuf>) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy();
         if path.is_dir() {

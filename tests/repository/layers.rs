@@ -25,8 +25,8 @@ const REDIS: [&str; 9] =
     ["upstream", "start", "cluster", "run", "waiters", "pubsub", "scripts", "connection", "errors"];
 
 fn crates() -> impl Iterator<Item = (String, Imports)> {
-    let folders = std::fs::read_dir(files::root().join("crates")).unwrap();
-    let names = folders.map(|folder| folder.unwrap().file_name().into_string().unwrap());
+    let directories = std::fs::read_dir(files::root().join("crates")).unwrap();
+    let names = directories.map(|directory| directory.unwrap().file_name().into_string().unwrap());
     names.map(|name| (name.clone(), imports::of_crate(&name)))
 }
 
@@ -83,13 +83,13 @@ fn no_directories_import_each_other() {
     let mut findings = Vec::new();
     for (name, imports) in crates() {
         let top = |file: &ModulePath| file.iter().take(1).cloned().collect();
-        let mut folders = Imports::new();
+        let mut directories = Imports::new();
         for (from, imported) in &imports {
-            folders.entry(top(from)).or_default().extend(imported.iter().map(top));
+            directories.entry(top(from)).or_default().extend(imported.iter().map(top));
         }
-        let is_folder = |top: &String| imports.keys().any(|file| file.len() > 1 && file[0] == *top);
-        let of_folders = cycles(&folders).into_iter().filter(|cycle| cycle.iter().any(is_folder));
-        findings.extend(of_folders.map(|cycle| format!("{name}: {}", cycle.join(", "))));
+        let is_directory = |top: &String| imports.keys().any(|file| file.len() > 1 && file[0] == *top);
+        let of_directories = cycles(&directories).into_iter().filter(|cycle| cycle.iter().any(is_directory));
+        findings.extend(of_directories.map(|cycle| format!("{name}: {}", cycle.join(", "))));
     }
     files::none(&findings, "folders that import each other");
 }

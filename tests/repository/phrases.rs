@@ -56,5 +56,5 @@ fn only_redis_capacity_warnings_start_with_the_words_the_redis() {
     let count = |path| code(path).matches("\"the Redis ").count();
     assert_eq!(count("crates/holdfast-service/src/metrics/redis.rs"), 3);
     assert_eq!(count("crates/holdfast-service/src/redis/upstream/node/health.rs"), 0);
-    assert_eq!(count("crates/holdfast-service/src/redis/upstream/node/strays.rs"), 0);
+    assert_eq!(count("crates/holdfast-service/src/redis/upstream/node/direct_writes.rs"), 0);
 }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::files;
 
-const SCRIPT_FOLDERS: [&str; 6] = ["benches", "clients", "deploy", "examples", "scripts", "tests"];
+const SCRIPT_DIRECTORIES: [&str; 6] = ["benches", "clients", "deploy", "examples", "scripts", "tests"];
 /// The hosts of the public registries, and the settings that select any other registry.
 const SIGNS: [&str; 13] = [
     "anaconda.org",
@@ -23,9 +23,9 @@ const SIGNS: [&str; 13] = [
 ];
 
 fn may_install_packages(path: &Path) -> bool {
-    let is_in_script_folder = SCRIPT_FOLDERS.iter().any(|folder| path.starts_with(folder));
+    let is_in_script_directory = SCRIPT_DIRECTORIES.iter().any(|directory| path.starts_with(directory));
     let extension = path.extension().and_then(|it| it.to_str());
-    is_in_script_folder && matches!(extension, None | Some("json" | "py" | "sh" | "toml" | "txt" | "xml"))
+    is_in_script_directory && matches!(extension, None | Some("json" | "py" | "sh" | "toml" | "txt" | "xml"))
 }
 
 #[test]

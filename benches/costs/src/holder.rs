@@ -88,7 +88,7 @@ impl Holder {
     pub(crate) async fn renew(&mut self) -> bool {
         match self {
             Self::Http { client, path, body } => {
-                client.post(path, body, Duration::ZERO).await.is_ok_and(|answer| answer.is_ok())
+                client.post(path, body, Duration::ZERO).await.is_ok_and(|response| response.is_ok())
             }
             Self::Script(redis, parts) => redis.call(parts).await == "1",
             Self::Transaction(redis, commands) => {

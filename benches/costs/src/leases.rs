@@ -155,7 +155,8 @@ impl Bench {
             let http = self.leader.http.clone();
             waits.spawn(async move {
                 let wait = Duration::from_millis(WAIT_MS);
-                while http.post("/v1/acquire", &body, wait).await.expect("the node answers").is_unanswered() {
+                while http.post("/v1/acquire", &body, wait).await.expect("the node answers").has_no_outcome()
+                {
                 }
             });
         }

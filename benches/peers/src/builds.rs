@@ -62,16 +62,16 @@ async fn run_round(
     cases: &[(Variant, Load)],
     round: u32,
 ) -> Result<Vec<[Total; 2]>, RunError> {
-    let folder = TempDir::with_prefix_in("builds-", &args.folder)?;
+    let directory = TempDir::with_prefix_in("builds-", &args.folder)?;
     let mut clusters = Vec::new();
     for (name, program) in [("old", &args.old), ("new", &args.new)] {
         // A fresh copy, so that no build keeps the same pages of memory in all rounds.
-        let holdfast = folder.path().join(name);
+        let holdfast = directory.path().join(name);
         std::fs::copy(program, &holdfast)
             .and_then(|_| File::open(&holdfast)?.sync_all())
             .map_err(|error| format!("cannot copy the program {}: {error}", program.display()))?;
         let programs = Programs { holdfast, ..Programs::default() };
-        let cluster = Cluster::start(system, &programs, folder.path())?;
+        let cluster = Cluster::start(system, &programs, directory.path())?;
         until_ready(&cluster).await?;
         clusters.push((cluster, programs));
     }

@@ -46,10 +46,10 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Starts a system on free ports of loopback, with empty data directories in `folder`.
-    pub(crate) fn start(system: System, programs: &Programs, folder: &Path) -> Result<Self, StartError> {
+    /// Starts a system on free ports of loopback, with empty data directories in `directory`.
+    pub(crate) fn start(system: System, programs: &Programs, directory: &Path) -> Result<Self, StartError> {
         let data =
-            TempDir::with_prefix_in("data-", folder).map_err(StartError::io("create a data directory"))?;
+            TempDir::with_prefix_in("data-", directory).map_err(StartError::io("create a data directory"))?;
         let Launched { processes, urls, redis_urls } = launch::all(system, programs, data.path())?;
         Ok(Self {
             system,
@@ -96,7 +96,7 @@ impl Cluster {
 }
 
 pub(crate) fn credentials(certs: Option<&Path>) -> Credentials {
-    let open = |folder| Certificates::open(folder).expect("this run has made the folder");
+    let open = |directory| Certificates::open(directory).expect("this run has made the folder");
     let mut credentials = Credentials::default();
     credentials.certificates = certs.map(open);
     credentials

@@ -142,8 +142,8 @@ mod tests {
 
     #[test]
     fn a_saved_run_shows_the_figures_that_were_printed() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("run.json");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("run.json");
         let mut record = Record { path: Some(path.clone()), ..Record::default() };
         let second = Duration::from_secs(1);
         let plan =

@@ -27,8 +27,8 @@ fn text(path: &Path) -> &str {
 
 #[test]
 fn a_run_is_measured_saved_and_shown() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("run.json");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("run.json");
     let table = succeeds(&[
         "run",
         "--peers=holdfast",
@@ -40,7 +40,7 @@ fn a_run_is_measured_saved_and_shown() {
         "--warm-up-seconds=0",
         "--about=commit=none",
         "--folder",
-        text(folder.path()),
+        text(directory.path()),
         "--save",
         text(&file),
     ]);
@@ -48,16 +48,17 @@ fn a_run_is_measured_saved_and_shown() {
     assert!(table.contains("commit none"), "{table}");
     assert_eq!(succeeds(&["tables", text(&file)]), table);
 
-    let left: Vec<_> = std::fs::read_dir(folder.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
+    let left: Vec<_> =
+        std::fs::read_dir(directory.path()).unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(left, [file], "something was left behind");
 }
 
 #[test]
 fn the_redis_port_is_measured_through_all_nodes() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("run.json");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("run.json");
     let options = ["--loads=pairs:3:all,reads:2", "--rounds=1", "--seconds=1", "--warm-up-seconds=0"];
-    let files = ["--folder", text(folder.path()), "--save", text(&file)];
+    let files = ["--folder", text(directory.path()), "--save", text(&file)];
     let table = succeeds(&[&["run", "--peers=holdfast-redis", &holdfast()], &options[..], &files].concat());
     assert!(table.contains("refused takes") && table.contains("pipelines of 16"), "{table}");
     assert!(table.contains("| Holdfast, Redis port, spread |"), "{table}");
@@ -68,18 +69,19 @@ fn the_redis_port_is_measured_through_all_nodes() {
 
 #[test]
 fn two_builds_are_compared_over_http_and_the_redis_port() {
-    let (folder, program) = (tempfile::tempdir().unwrap(), holdfast().replace("--holdfast=", ""));
+    let (directory, program) = (tempfile::tempdir().unwrap(), holdfast().replace("--holdfast=", ""));
     let options = ["--peers=holdfast,holdfast-redis", "--loads=renew:2", "--rounds=1", "--seconds=0.2"];
-    let table =
-        succeeds(&[&["compare", &program, &program, "--folder", text(folder.path())], &options[..]].concat());
+    let table = succeeds(
+        &[&["compare", &program, &program, "--folder", text(directory.path())], &options[..]].concat(),
+    );
     assert!(table.contains("| Holdfast: renew:2 |") && table.contains("Redis port: renew:2 |"), "{table}");
-    assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0, "something was left behind");
+    assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 0, "something was left behind");
 }
 
 #[test]
 fn a_system_that_fails_does_not_lose_the_results_of_the_others() {
-    let folder = tempfile::tempdir().unwrap();
-    let file = folder.path().join("run.json");
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("run.json");
     let output = Command::new(env!("CARGO_BIN_EXE_bench-peers"))
         .args([
             "run",
@@ -91,7 +93,7 @@ fn a_system_that_fails_does_not_lose_the_results_of_the_others() {
             "--rounds=1",
             "--seconds=1",
         ])
-        .args(["--folder", text(folder.path()), "--save", text(&file)])
+        .args(["--folder", text(directory.path()), "--save", text(&file)])
         .output()
         .unwrap();
     assert!(!output.status.success());

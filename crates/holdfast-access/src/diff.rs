@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::policy::{Policy, Quotas, Right};
-use crate::rules::{Baseline, Need, Rules};
+use crate::policy::{Permission, Policy, Quotas};
+use crate::rules::{Baseline, RequiredPermission, Rules};
 
 /// What a [`Baseline`] can allow, as a statement and as the request that tests for it.
-const DEFAULTS: [(&str, Need<'static>); 5] = [
-    (r#"read "*""#, Need::Prefix(Right::Read, "")),
-    (r#"hold "*""#, Need::Prefix(Right::Hold, "")),
-    (r#"operate "*""#, Need::Prefix(Right::Operate, "")),
-    ("admin", Need::Admin),
-    ("metrics", Need::Metrics),
+const DEFAULTS: [(&str, RequiredPermission<'static>); 5] = [
+    (r#"read "*""#, RequiredPermission::Prefix(Permission::Read, "")),
+    (r#"hold "*""#, RequiredPermission::Prefix(Permission::Hold, "")),
+    (r#"operate "*""#, RequiredPermission::Prefix(Permission::Operate, "")),
+    ("admin", RequiredPermission::Admin),
+    ("metrics", RequiredPermission::Metrics),
 ];
 
 /// A statement that appears in only one of two policies, such as `[billing] hold "jobs/*"`.
@@ -56,9 +56,9 @@ pub fn diff_defaults(baseline: Baseline, old: Option<&Policy>, new: &Policy) -> 
     };
     let (before, after) =
         (Rules { baseline, policy: old.cloned() }, Rules { baseline, policy: Some(new.clone()) });
-    let change = |(permission, need): (&str, Need<'_>)| {
+    let change = |(permission, required): (&str, RequiredPermission<'_>)| {
         let statement = format!("default for {clients}: {permission}");
-        match (before.unlisted_client().may(need), after.unlisted_client().may(need)) {
+        match (before.unlisted_client().may(required), after.unlisted_client().may(required)) {
             (true, false) => Some(Change::Removed(statement)),
             (false, true) => Some(Change::Added(statement)),
             (true, true) | (false, false) => None,
@@ -78,7 +78,7 @@ fn statements(policy: &Policy) -> BTreeSet<String> {
     for section in &policy.sections {
         let name = &section.name;
         for rule in &section.rules {
-            all.insert(format!("[{name}] {} {:?}", rule.right.as_str(), rule.pattern.to_string()));
+            all.insert(format!("[{name}] {} {:?}", rule.permission.as_str(), rule.pattern.to_string()));
         }
         all.extend(section.admin.map(|_| format!("[{name}] admin")));
         all.extend(section.metrics.map(|_| format!("[{name}] metrics")));

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use test_issuer::{SigningKey, key_set, tokens_line};
 
 use crate::{
-    ANYBODY, ApiKey, Baseline, Basis, Decision, IdentityToken, IssuerKey, KeyHash, Need, Right, Rules,
-    basic_password, bearer_secret, parse,
+    ANYBODY, ApiKey, Baseline, Basis, Decision, IdentityToken, IssuerKey, KeyHash, Permission,
+    RequiredPermission, Rules, basic_password, bearer_secret, parse,
 };
 
 const PIECES: [&str; 16] = [
@@ -73,8 +73,10 @@ fn a_mutated_policy_is_rejected_with_a_line_number_or_allows_only_what_it_states
         match parse(&text) {
             Ok(policy) => {
                 let rules = Rules { baseline: Baseline::Proven, policy: Some(policy) };
-                assert!(!rules.assume(ANYBODY).may(Need::Admin), "{text:?}");
-                let decision = rules.assume("billing").decide(Need::Lock(Right::Hold, "invoices/7/x"));
+                assert!(!rules.assume(ANYBODY).may(RequiredPermission::Admin), "{text:?}");
+                let decision = rules
+                    .assume("billing")
+                    .decide(RequiredPermission::Lock(Permission::Hold, "invoices/7/x"));
                 if let Decision::Allowed(Basis::Line(line)) = decision {
                     assert!(lines[line - 1].contains('*'), "{text:?}");
                     allowed += 1;

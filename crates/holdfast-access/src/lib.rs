@@ -3,7 +3,7 @@
 //!
 //! [`parse()`] turns an access policy into a [`Policy`]. [`Rules`] combine the policy with a node's default
 //! permissions. They resolve the [`Credentials`] of a request to a [`Principal`], which is then checked
-//! against each [`Need`] of the request.
+//! against each [`RequiredPermission`] of the request.
 
 mod bucket;
 mod credentials;
@@ -27,6 +27,6 @@ pub use issuer_key::{IssuerKey, KeySetError};
 pub use key::{ApiKey, KeyHash, basic_password, bearer_secret};
 pub use parse::{TEXT_LEN_MAX, TextError, parse};
 pub use pattern::Pattern;
-pub use policy::{ANYBODY, Policy, Quotas, Right, Section, check_caller_name};
-pub use rules::{Baseline, Basis, Decision, Need, Principal, Rules};
+pub use policy::{ANYBODY, Permission, Policy, Quotas, Section, check_caller_name};
+pub use rules::{Baseline, Basis, Decision, Principal, RequiredPermission, Rules};
 pub use token::{IdentityToken, TOKEN_LEN_MAX, TokenFlaw};

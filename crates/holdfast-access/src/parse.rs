@@ -11,7 +11,7 @@ pub use self::source::TextError;
 use self::source::{Field, Source, shown};
 use crate::key::{KeyHash, find_key};
 use crate::pattern::Pattern;
-use crate::policy::{ANYBODY, Policy, Quotas, Right, Rule, Section, check_caller_name};
+use crate::policy::{ANYBODY, Permission, Policy, Quotas, Rule, Section, check_caller_name};
 
 /// The longest access policy, in bytes.
 pub const TEXT_LEN_MAX: usize = 64 * 1024;
@@ -72,9 +72,9 @@ fn add_section(policy: &mut Policy, name: &str, header: &Field<'_>) -> Result<()
                 section.has_tokens = true;
                 tokens::add_tokens(policy, index, &field)?;
             }
-            "read" => section.rules.extend(rules(Right::Read, &field)?),
-            "hold" => section.rules.extend(rules(Right::Hold, &field)?),
-            "operate" => section.rules.extend(rules(Right::Operate, &field)?),
+            "read" => section.rules.extend(rules(Permission::Read, &field)?),
+            "hold" => section.rules.extend(rules(Permission::Hold, &field)?),
+            "operate" => section.rules.extend(rules(Permission::Operate, &field)?),
             "admin" => section.admin = admin(&field)?.then_some(field.line),
             "metrics" => section.metrics = field.flag()?.then_some(field.line),
             "most" => section.quotas = quotas(&field)?,
@@ -117,9 +117,9 @@ fn add_keys(policy: &mut Policy, section: usize, field: &Field<'_>) -> Result<()
     Ok(())
 }
 
-fn rules(right: Right, field: &Field<'_>) -> Result<Vec<Rule>, TextError> {
+fn rules(permission: Permission, field: &Field<'_>) -> Result<Vec<Rule>, TextError> {
     let rule = |(text, line)| match Pattern::parse(text) {
-        Ok(pattern) => Ok(Rule { right, pattern, line }),
+        Ok(pattern) => Ok(Rule { permission, pattern, line }),
         Err(problem) => {
             Err(field.error_at(line, format!("\"{}\" {problem}; expected {PATTERNS}", shown(text))))
         }

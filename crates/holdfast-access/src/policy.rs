@@ -111,22 +111,22 @@ impl Section {
     }
 
     /// The rules that grant this permission.
-    pub(crate) fn rules_for(&self, right: Right) -> impl Iterator<Item = &Rule> {
-        self.rules.iter().filter(move |rule| rule.right == right || right == Right::Read)
+    pub(crate) fn rules_for(&self, permission: Permission) -> impl Iterator<Item = &Rule> {
+        self.rules.iter().filter(move |rule| rule.permission == permission || permission == Permission::Read)
     }
 }
 
 /// One permission for one pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Rule {
-    pub(crate) right: Right,
+    pub(crate) permission: Permission,
     pub(crate) pattern: Pattern,
     pub(crate) line: usize,
 }
 
 /// What a caller may do with a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Right {
+pub enum Permission {
     /// See its holders, waiters, events and history.
     Read,
     /// Acquire and renew it. Includes `Read`.
@@ -135,7 +135,7 @@ pub enum Right {
     Operate,
 }
 
-impl Right {
+impl Permission {
     /// The name of its field in the access policy.
     pub fn as_str(self) -> &'static str {
         match self {

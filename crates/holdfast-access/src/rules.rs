@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::credentials::{Credentials, Role};
 use crate::pattern::Pattern;
-use crate::policy::{ANYBODY, Policy, Right, Section};
+use crate::policy::{ANYBODY, Permission, Policy, Section};
 
 /// The inputs to a node's authorization decisions.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub enum Baseline {
 
 /// The permission that a request requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Need<'a> {
+pub enum RequiredPermission<'a> {
     /// The caller is listed in the policy, or has a permission through `[anybody]`.
     Known,
     /// The caller is listed in the policy, or `[anybody]` sets `metrics = true`.
@@ -34,18 +34,18 @@ pub enum Need<'a> {
     /// The caller may release locks. A certificate that the policy no longer lists still qualifies.
     Release,
     /// The given permission on one lock.
-    Lock(Right, &'a str),
+    Lock(Permission, &'a str),
     /// The given permission on all locks with this prefix.
-    Prefix(Right, &'a str),
+    Prefix(Permission, &'a str),
     /// The given permission on at least one lock.
-    AnyLock(Right),
+    AnyLock(Permission),
     /// The `admin` permission.
     Admin,
     /// A node certificate, or the `admin` permission.
     Join,
 }
 
-/// The answer to a [`Need`].
+/// The answer to a [`RequiredPermission`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// The request is allowed.
@@ -148,14 +148,14 @@ enum Kind<'a> {
 impl<'a> Principal<'a> {
     /// Checks one permission. With `enforce = false`, a request is allowed if either the policy or the
     /// baseline allows it.
-    pub fn decide(&self, need: Need<'_>) -> Decision {
-        if self.certificate_allows(need) {
+    pub fn decide(&self, required: RequiredPermission<'_>) -> Decision {
+        if self.certificate_allows(required) {
             return Decision::Allowed(Basis::Certificate);
         }
-        if let Some(line) = self.line_that_allows(need) {
+        if let Some(line) = self.line_that_allows(required) {
             return Decision::Allowed(Basis::Line(line));
         }
-        if self.rules.enforces_text() || !self.baseline_allows(need) {
+        if self.rules.enforces_text() || !self.baseline_allows(required) {
             return Decision::Refused;
         }
         match self.rules.policy {
@@ -165,8 +165,8 @@ impl<'a> Principal<'a> {
     }
 
     /// Whether a request that requires this permission is allowed.
-    pub fn may(&self, need: Need<'_>) -> bool {
-        self.decide(need) != Decision::Refused
+    pub fn may(&self, required: RequiredPermission<'_>) -> bool {
+        self.decide(required) != Decision::Refused
     }
 
     /// The authenticated name.
@@ -187,35 +187,47 @@ impl<'a> Principal<'a> {
     }
 
     /// The patterns of the locks on which the caller has this permission.
-    pub fn patterns(&self, right: Right) -> Vec<Pattern> {
-        if self.may(Need::Prefix(right, "")) {
+    pub fn patterns(&self, permission: Permission) -> Vec<Pattern> {
+        if self.may(RequiredPermission::Prefix(permission, "")) {
             return vec![Pattern::ALL];
         }
-        let rules = self.sections().flat_map(|section| section.rules_for(right));
+        let rules = self.sections().flat_map(|section| section.rules_for(permission));
         rules.map(|rule| &rule.pattern).collect::<BTreeSet<_>>().into_iter().cloned().collect()
     }
 
-    fn certificate_allows(&self, need: Need<'_>) -> bool {
+    fn certificate_allows(&self, required: RequiredPermission<'_>) -> bool {
         match self.kind {
             Kind::Operator(_) => true,
-            Kind::Node(_) => matches!(need, Need::Known | Need::Metrics | Need::Release | Need::Join),
-            Kind::Unlisted(_) => need == Need::Release,
+            Kind::Node(_) => matches!(
+                required,
+                RequiredPermission::Known
+                    | RequiredPermission::Metrics
+                    | RequiredPermission::Release
+                    | RequiredPermission::Join
+            ),
+            Kind::Unlisted(_) => required == RequiredPermission::Release,
             Kind::Anonymous | Kind::Invalid | Kind::Listed(_) => false,
         }
     }
 
-    fn line_that_allows(&self, need: Need<'_>) -> Option<usize> {
-        if let (Kind::Listed(section), Need::Known | Need::Metrics | Need::Release) = (self.kind, need) {
+    fn line_that_allows(&self, required: RequiredPermission<'_>) -> Option<usize> {
+        if let (
+            Kind::Listed(section),
+            RequiredPermission::Known | RequiredPermission::Metrics | RequiredPermission::Release,
+        ) = (self.kind, required)
+        {
             return Some(section.line);
         }
-        self.sections().find_map(|section| line_in(section, need))
+        self.sections().find_map(|section| line_in(section, required))
     }
 
-    fn baseline_allows(&self, need: Need<'_>) -> bool {
-        let is_for_clients = match need {
-            Need::Known | Need::Metrics | Need::Release => true,
-            Need::Lock(right, _) | Need::Prefix(right, _) | Need::AnyLock(right) => right != Right::Operate,
-            Need::Admin | Need::Join => false,
+    fn baseline_allows(&self, required: RequiredPermission<'_>) -> bool {
+        let is_for_clients = match required {
+            RequiredPermission::Known | RequiredPermission::Metrics | RequiredPermission::Release => true,
+            RequiredPermission::Lock(permission, _)
+            | RequiredPermission::Prefix(permission, _)
+            | RequiredPermission::AnyLock(permission) => permission != Permission::Operate,
+            RequiredPermission::Admin | RequiredPermission::Join => false,
         };
         match self.rules.baseline {
             Baseline::Open => true,
@@ -236,15 +248,19 @@ impl<'a> Principal<'a> {
 }
 
 /// The first line of a section that meets a need.
-fn line_in(section: &Section, need: Need<'_>) -> Option<usize> {
-    let rule = match need {
-        Need::Admin | Need::Join => return section.admin,
-        Need::Metrics => return section.metrics,
-        Need::Known => return section.rules.first().map(|rule| rule.line).or(section.admin),
-        Need::Release => section.rules.iter().find(|rule| rule.right != Right::Read),
-        Need::AnyLock(right) => section.rules_for(right).next(),
-        Need::Lock(right, lock) => section.rules_for(right).find(|rule| rule.pattern.matches(lock)),
-        Need::Prefix(right, prefix) => section.rules_for(right).find(|rule| rule.pattern.covers(prefix)),
+fn line_in(section: &Section, required: RequiredPermission<'_>) -> Option<usize> {
+    let rule = match required {
+        RequiredPermission::Admin | RequiredPermission::Join => return section.admin,
+        RequiredPermission::Metrics => return section.metrics,
+        RequiredPermission::Known => return section.rules.first().map(|rule| rule.line).or(section.admin),
+        RequiredPermission::Release => section.rules.iter().find(|rule| rule.permission != Permission::Read),
+        RequiredPermission::AnyLock(permission) => section.rules_for(permission).next(),
+        RequiredPermission::Lock(permission, lock) => {
+            section.rules_for(permission).find(|rule| rule.pattern.matches(lock))
+        }
+        RequiredPermission::Prefix(permission, prefix) => {
+            section.rules_for(permission).find(|rule| rule.pattern.covers(prefix))
+        }
     };
     rule.map(|rule| rule.line)
 }
@@ -266,12 +282,13 @@ mod tests {
     #[test]
     fn an_allow_decision_reports_the_policy_line_that_matched() {
         let rules = rules(Baseline::Open, TEXT);
-        let decide = |right, lock| rules.assume("billing").decide(Need::Lock(right, lock));
+        let decide =
+            |permission, lock| rules.assume("billing").decide(RequiredPermission::Lock(permission, lock));
         for (lock, line) in [("invoices/7", 3), ("nightly", 4), ("jobs/1", 5), ("public/1", 7)] {
-            assert_eq!(decide(Right::Read, lock), Decision::Allowed(Basis::Line(line)));
+            assert_eq!(decide(Permission::Read, lock), Decision::Allowed(Basis::Line(line)));
         }
-        assert_eq!(decide(Right::Hold, "jobs/1"), Decision::Refused);
-        assert_eq!(decide(Right::Operate, "nightly"), Decision::Refused);
+        assert_eq!(decide(Permission::Hold, "jobs/1"), Decision::Refused);
+        assert_eq!(decide(Permission::Operate, "nightly"), Decision::Refused);
     }
 
     #[test]
@@ -279,7 +296,9 @@ mod tests {
         let rules = rules(Baseline::Proven, TEXT);
         let may_hold = |role, names: &[String]| {
             let certificate = Certificate { role, name: "billing", names };
-            rules.identify(Credentials::Certificate(certificate)).may(Need::Lock(Right::Hold, "nightly"))
+            rules
+                .identify(Credentials::Certificate(certificate))
+                .may(RequiredPermission::Lock(Permission::Hold, "nightly"))
         };
         assert!(may_hold(Role::Client, &["b.prod".into(), "spiffe://prod/b".into()]));
         assert!(!may_hold(Role::Client, &["billing".into()]));
@@ -288,18 +307,23 @@ mod tests {
 
     #[test]
     fn an_unknown_key_does_not_get_the_anonymous_permissions() {
-        let (rules, need) = (rules(Baseline::Open, TEXT), Need::Lock(Right::Read, "public/1"));
-        assert!(rules.identify(Credentials::None).may(need));
-        assert!(!rules.identify(Credentials::Key(ApiKey::from_random([1; 32]).hash())).may(need));
+        let (rules, required) =
+            (rules(Baseline::Open, TEXT), RequiredPermission::Lock(Permission::Read, "public/1"));
+        assert!(rules.identify(Credentials::None).may(required));
+        assert!(!rules.identify(Credentials::Key(ApiKey::from_random([1; 32]).hash())).may(required));
     }
 
     #[test]
     fn an_unenforced_policy_does_not_open_up_a_secured_cluster() {
-        let (text, hold) = (format!("enforce = false\n{TEXT}"), Need::Lock(Right::Hold, "other"));
+        let (text, hold) =
+            (format!("enforce = false\n{TEXT}"), RequiredPermission::Lock(Permission::Hold, "other"));
         let secured = rules(Baseline::Proven, &text);
         assert_eq!(secured.assume("billing").decide(hold), Decision::WouldRefuse);
-        assert_eq!(secured.assume("billing").decide(Need::Admin), Decision::Refused);
+        assert_eq!(secured.assume("billing").decide(RequiredPermission::Admin), Decision::Refused);
         assert_eq!(secured.assume(ANYBODY).decide(hold), Decision::Refused);
-        assert_eq!(rules(Baseline::Open, &text).assume(ANYBODY).decide(Need::Admin), Decision::WouldRefuse);
+        assert_eq!(
+            rules(Baseline::Open, &text).assume(ANYBODY).decide(RequiredPermission::Admin),
+            Decision::WouldRefuse
+        );
     }
 }

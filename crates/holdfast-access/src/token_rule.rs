@@ -67,7 +67,7 @@ mod tests {
     use serde_json::json;
 
     use crate::fuzz::unsigned;
-    use crate::{Baseline, Credentials, Need, Right, Rules, parse};
+    use crate::{Baseline, Credentials, Permission, RequiredPermission, Rules, parse};
 
     const TEXT: &str = r#"
         enforce = false
@@ -106,7 +106,11 @@ mod tests {
             let token = unsigned("ES256", &claims);
             let principal = rules.identify(Credentials::Token(&token));
             assert_eq!(principal.name(), caller, "{claims}");
-            assert_eq!(principal.may(Need::Lock(Right::Hold, "a")), caller.is_some(), "{claims}");
+            assert_eq!(
+                principal.may(RequiredPermission::Lock(Permission::Hold, "a")),
+                caller.is_some(),
+                "{claims}"
+            );
         }
     }
 }

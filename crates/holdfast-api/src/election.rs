@@ -4,11 +4,11 @@ use holdfast_core::{Metadata, Owner};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::answer::{Grant, Waiter};
 use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
 use crate::fields::{DELAY, MAX_HOLD, MIN_HOLD, ONCE, OWNER, Once, SESSION, TOKEN, TTL, VALUE, WAIT};
 use crate::request::{AcquireRequest, Acquisition};
+use crate::response::{Grant, Waiter};
 use crate::token::Token;
 use crate::validate::Validate;
 

@@ -5,9 +5,9 @@ use holdfast_core::{
 };
 use serde_json::{Map, Value};
 
-use crate::answer::Mode;
 use crate::body::{FieldKind, FieldValue, InvalidArgument, RequestBody};
 use crate::declare::{Parse, Spec, request_body};
+use crate::response::Mode;
 use crate::token::Token;
 
 /// Generated clients copy this pattern, so it must mean the same in every regex dialect. It omits U+0080 to U+009F, which

@@ -3,11 +3,6 @@
 //! Responses and codes in this module can grow with each release. Match on them with `..` and `_`.
 
 pub use crate::access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
-pub use crate::answer::{
-    Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, GrantedLock, Health, HeldBy, Holder, LimitSet,
-    Lock, LockList, LockState, Member, MemberUrl, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released,
-    ReleasedLock, ReleasedMany, Upgrade, VersionRange, Waiter,
-};
 pub use crate::body::{BYTE_ORDER_MARK, Field, FieldKind, InvalidArgument, Presence, RequestBody, read_body};
 pub use crate::code::ErrorCode;
 pub use crate::election::{
@@ -32,6 +27,11 @@ pub use crate::prefixes::{ClusterPrefixes, PrefixChange, SetPrefixesRequest, par
 pub use crate::problem::Problem;
 pub use crate::redis::{KeyTotals, PlainKey, RedisClients, RedisOverview, RedisPortStatus, RedisWaiter};
 pub use crate::request::{AcquireRequest, Acquisition, ReleaseRequest, RenewRequest, SetLimitRequest};
+pub use crate::response::{
+    Cluster, ClusterHealth, Digest, Fenced, Grant, GrantMany, GrantedLock, Health, HeldBy, Holder, LimitSet,
+    Lock, LockList, LockState, Member, MemberUrl, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released,
+    ReleasedLock, ReleasedMany, Upgrade, VersionRange, Waiter,
+};
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,

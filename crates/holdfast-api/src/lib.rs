@@ -3,7 +3,6 @@
 //! The crate root keeps each type as it was first released. [`latest`] has the fields and codes added since.
 
 mod access;
-mod answer;
 mod body;
 mod code;
 mod declare;
@@ -20,6 +19,7 @@ mod prefixes;
 mod problem;
 mod redis;
 mod request;
+mod response;
 mod session;
 mod survey;
 mod token;

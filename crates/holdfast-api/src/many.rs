@@ -2,11 +2,11 @@
 
 use holdfast_core::{LockName, MANY_MAX, Owner, Share, Ttl, Wait};
 
-use crate::answer::Mode;
 use crate::body::{FieldKind, FieldValue, InvalidArgument, RequestBody};
 use crate::declare::{Spec, request_body};
 use crate::fields::{LIMIT, MODE, NAME, NAMES, OWNER, TOKEN, TTL, WAIT, check_lock_count, parse_lock_name};
 use crate::request::parse_share;
+use crate::response::Mode;
 use crate::token::Token;
 use crate::validate::Validate;
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::answer::{Cluster, Lock, LockState, Mode, ReadyWarning};
+use crate::response::{Cluster, Lock, LockState, Mode, ReadyWarning};
 use crate::watching::DoneRun;
 
 /// Recent grants, waits and losses.

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::answer::{HeldBy, ReadyCheck, ReadyWarning};
 use crate::code::ErrorCode;
+use crate::response::{HeldBy, ReadyCheck, ReadyWarning};
 
 /// The body of every error.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,12 +3,12 @@
 use holdfast_core::{HoldOptions, HoldOptionsError, Limit, Metadata, Owner, Permits, Run, Share, Ttl, Wait};
 use serde_json::{Map, Value};
 
-use crate::answer::Mode;
 use crate::body::InvalidArgument;
 use crate::declare::{Parse, request_body};
 use crate::fields::{
     DELAY, FLAG, LIMIT, MAX_HOLD, METADATA, MIN_HOLD, MODE, ONCE, OWNER, Once, SESSION, TOKEN, TTL, WAIT,
 };
+use crate::response::Mode;
 use crate::token::Token;
 use crate::validate::Validate;
 

@@ -3,9 +3,9 @@
 use holdfast_core::{Owner, SessionId, Ttl};
 use serde::{Deserialize, Serialize};
 
-use crate::answer::Fenced;
 use crate::declare::request_body;
 use crate::fields::{OWNER, TOKEN, TTL};
+use crate::response::Fenced;
 use crate::token::Token;
 
 request_body! {

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::answer::ReadyWarning;
 use crate::overview::LostHold;
+use crate::response::ReadyWarning;
 
 /// Counts and rankings over all selected locks that the caller may read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

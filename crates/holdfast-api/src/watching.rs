@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::answer::{Holder, LockState, Mode, Waiter};
 use crate::redis::{PlainKey, RedisWaiter};
+use crate::response::{Holder, LockState, Mode, Waiter};
 
 /// `data` of one server-sent event. Its `event` is the kind, its `id` the number.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

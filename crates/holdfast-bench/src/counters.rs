@@ -58,7 +58,7 @@ impl Counters {
     }
 
     /// Records a latency.
-    pub(crate) fn answered(&self, after: Duration) {
+    pub(crate) fn responded(&self, after: Duration) {
         if self.is(Phase::Measured) {
             self.latencies.lock().expect("nothing panics while it holds this").record(after);
         }

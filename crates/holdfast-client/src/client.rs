@@ -20,10 +20,10 @@ use crate::http::request::{Purpose, Request};
 use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::route::Route;
 use crate::http::transport::{Tls, Transport, number_header, read_body, within};
-use crate::model::answer::Answer;
 use crate::model::error::{CallError, Unanswered};
 use crate::model::outer_holds::outer_holds;
 use crate::model::owner::DefaultOwner;
+use crate::model::response::Answer;
 use crate::time::clock::{Clock, Moment};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -128,7 +128,7 @@ impl ClientBuilder {
         let endpoints = Endpoints::new(self.endpoints?.into_urls(credentials.certificates.is_some()))?;
         let tls = match (&credentials.certificates, endpoints.first_https()) {
             // Enable TLS even without an https:// endpoint, because `member_metrics` may read advertised HTTPS URLs.
-            (Some(certificates), _) => Tls::Folder(certificates.clone()),
+            (Some(certificates), _) => Tls::Directory(certificates.clone()),
             (None, Some(url)) => Tls::Fixed(Box::new(credentials.tls_config().map_err(|error| {
                 let why =
                     format!("no trusted CA was found ({error}): specify a directory with ca.crt (--certs, HOLDFAST_CERTS)");
@@ -284,10 +284,10 @@ impl Client {
             let failure = tokio::select! {
                 biased;
                 (_, result) = &mut request => match result {
-                    Ok(answer) => return Ok(answer),
+                    Ok(response) => return Ok(response),
                     Err(failure) => failure,
                 },
-                result = self.late_answer(&mut overdue) => return result,
+                result = self.late_response(&mut overdue) => return result,
                 () = tokio::time::sleep(patience) => {
                     timeout = (timeout * 2).min(policy.timeout_max);
                     overdue.extend(policy.is_renewal.then_some(request));
@@ -298,7 +298,7 @@ impl Client {
                 Failure::NeedsLookup => {
                     let patience = policy.lookup_patience(time_left());
                     tokio::select! {
-                        result = self.late_answer(&mut overdue) => return result,
+                        result = self.late_response(&mut overdue) => return result,
                         resolved = retries.resolve(at, route, patience) => match resolved {
                             Ok(()) => continue,
                             Err(failure) => failure,
@@ -312,7 +312,7 @@ impl Client {
                 break;
             }
             tokio::select! {
-                result = self.late_answer(&mut overdue) => return result,
+                result = self.late_response(&mut overdue) => return result,
                 () = tokio::time::sleep(pause) => {}
             }
         }
@@ -320,15 +320,15 @@ impl Client {
     }
 
     /// Waits for a definite response to one of the requests that a call has stopped waiting for.
-    async fn late_answer<T>(
+    async fn late_response<T>(
         &self,
         overdue: &mut FuturesUnordered<impl Future<Output = (usize, Result<T, Failure>)>>,
     ) -> Result<T, CallError> {
         while let Some((at, result)) = overdue.next().await {
             match result {
-                Ok(answer) => {
+                Ok(response) => {
                     self.shared.endpoints.return_to(at);
-                    return Ok(answer);
+                    return Ok(response);
                 }
                 Err(Failure::Refused(refusal)) => return Err(CallError::Refused(refusal)),
                 Err(_) => {}
@@ -356,11 +356,11 @@ impl Client {
     async fn send(&self, at: usize, route: &Route, request: &Request) -> Result<Response, Failure> {
         let Shared { endpoints, transport, api_key, .. } = &*self.shared;
         let response = transport.send(endpoints.url(at), route, request, api_key.as_ref()).await?;
-        endpoints.record_answer(at, self.now());
+        endpoints.record_response(at, self.now());
         let retry_after = number_header(&response, "retry-after").map(Duration::from_secs);
         let failure = match response.status().as_u16() {
             200 => return Ok(response),
-            status => Failure::of_answer(status, retry_after, &read_body(response).await?),
+            status => Failure::of_response(status, retry_after, &read_body(response).await?),
         };
         Err(if matches!(route, Route::Remembered(_)) { failure.at_remembered_address() } else { failure })
     }

@@ -67,12 +67,12 @@ pub use holdfast_api as api;
 pub use holdfast_tls::Certificates;
 pub use http::credentials::{ApiKey, Credentials, CredentialsError};
 pub use http::endpoint::{EndpointError, redact_endpoint};
-pub use model::answer::Answer;
 pub use model::error::{AlreadyDone, CallError, Refusal, Unanswered};
 pub use model::options::{
     Acquire, Consistency, HoldOptions, Page, Search, SessionPage, SessionRef, Share, Wait, fresh_token,
 };
 pub use model::outer_holds::{HOLDS_VARIABLE, holds_text};
+pub use model::response::Answer;
 pub use time::clock::{Clock, Moment};
 pub use time::margin::safety_margin;
 pub use time::schedule::{schedule_period, schedule_tolerance};

@@ -156,7 +156,7 @@ fn report_keys(name_len: usize) {
             Op::Transact(Box::new(Transaction { id, reserves: false, author, proposal })),
         );
     }
-    assert_eq!(table.key_usage().takes, MANY_LOCKS as u64);
+    assert_eq!(table.key_usage().redis_locks, MANY_LOCKS as u64);
     let each = (LIVE.load(Relaxed) - before) / MANY_LOCKS;
     println!("a million taken keys, names of {name_len} bytes, values of 36: {each} B each");
 }

@@ -30,7 +30,7 @@ pub use crate::transactions::transaction::{
     Author, CallId, ClockReading, Condition, Proposal, Step, Transaction, TransactionId, Verdict,
 };
 pub use crate::transactions::value::{Score, SortedSet, Value};
-pub use draft::{Checkpoint, Draft, Found, Stamp, TakeFence, TimeLeft};
+pub use draft::{Checkpoint, Draft, Found, RedisLockFence, Stamp, TimeLeft};
 pub use reservations::RESERVATION_MS;
 pub use scan::{LOCKS_SCANNED_MAX, ScanPage};
-pub use space::{KeyChange, KeyUsage, TakeView, Takes};
+pub use space::{KeyChange, KeyUsage, RedisLockView, RedisLocks};

@@ -14,7 +14,7 @@ use crate::keys::space::KeySpace;
 use crate::locks::cooldown::CooldownTimers;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
-use crate::locks::many::ManyIndex;
+use crate::locks::many::MultiLockIndex;
 use crate::locks::pools::Pools;
 use crate::locks::presence::Nodes;
 use crate::locks::tombstone::Tombstones;
@@ -29,7 +29,7 @@ use crate::transactions::upstream::{Originals, UpstreamState};
 use crate::values::access::AccessPolicy;
 use crate::values::caller::Usage;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, StorageId, Ticket};
-use crate::values::lock_list::Place;
+use crate::values::lock_list::AttemptRef;
 use crate::values::owner_pool::OwnerPool;
 use crate::values::prefixes::OwnedPrefixes;
 use crate::values::text::LockName;
@@ -45,7 +45,7 @@ pub struct LockTable {
     pub(crate) counters: Counters,
     pub(crate) locks: OrdMap<LockName, Arc<Lock>>,
     /// Attempts at many locks.
-    pub(crate) many: ManyIndex,
+    pub(crate) many: MultiLockIndex,
     pub(crate) tombstones: Tombstones,
     pub(crate) sessions: Sessions,
     pub(crate) keys: KeySpace,
@@ -219,7 +219,7 @@ impl LockTable {
     /// Whether the lock is currently held with this fence.
     pub fn is_held_by(&self, lock: &LockName, fence: Fence) -> bool {
         self.locks.get(lock).is_some_and(|lock| lock.holders.iter().any(|hold| hold.fence == fence))
-            || self.keys.takes_named(lock).any(|take| take.fence == fence)
+            || self.keys.redis_locks_named(lock).any(|redis_lock| redis_lock.fence == fence)
     }
 
     /// The requests that may still claim this grant from the queue. Empty once it is claimed.
@@ -288,16 +288,16 @@ impl LockTable {
         Ticket(self.counters.ticket)
     }
 
-    pub(crate) fn hold(&self, place: &Place) -> Option<&Hold> {
+    pub(crate) fn hold(&self, place: &AttemptRef) -> Option<&Hold> {
         self.locks.get(&place.lock)?.hold(&place.key)
     }
 
-    pub(crate) fn hold_mut(&mut self, place: &Place) -> &mut Hold {
+    pub(crate) fn hold_mut(&mut self, place: &AttemptRef) -> &mut Hold {
         let hold = self.lock_mut(&place.lock).and_then(|lock| lock.hold_mut(&place.key));
         hold.expect("the caller has seen the hold")
     }
 
-    pub(crate) fn waiter_mut(&mut self, place: &Place) -> &mut Waiter {
+    pub(crate) fn waiter_mut(&mut self, place: &AttemptRef) -> &mut Waiter {
         let ticket = self.indexes.waits.ticket(&place.key);
         let lock = self.lock_mut(&place.lock);
         lock.and_then(|lock| lock.waiter_mut(ticket?)).expect("the caller has seen the waiter")

@@ -11,9 +11,9 @@ use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime,
-    ClusterVersion, DecodeError, EncodedOp, Fence, HoldOptions, Item, LockList, LockName, LockTable,
-    Metadata, Op, Origin, Owner, Place, SessionId, SessionKey, SessionRef, Share, SnapshotError,
+    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, Batch, BatchEncoder, ClusterId,
+    ClusterTime, ClusterVersion, DecodeError, EncodedOp, Fence, HoldOptions, Item, LockList, LockName,
+    LockTable, Metadata, Op, Origin, Owner, SessionId, SessionKey, SessionRef, Share, SnapshotError,
     SnapshotReader, StorageId, Ttl, Wait,
 };
 use proptest::prelude::*;
@@ -82,8 +82,8 @@ fn attempt(name: &str, number: u8, wait_ms: u64) -> Op {
     })
 }
 
-fn places(names: &[&str], number: u8) -> Vec<Place> {
-    let place = |(name, n): (&&str, u8)| Place {
+fn places(names: &[&str], number: u8) -> Vec<AttemptRef> {
+    let place = |(name, n): (&&str, u8)| AttemptRef {
         lock: LockName::new(name).unwrap(),
         key: AttemptKey([number + n; 16]),
     };
@@ -139,7 +139,7 @@ fn one_of_each() -> Vec<Op> {
         Op::Unclaim { lock: LockName::new("web").unwrap(), fence: Fence::MAX },
         Op::NodeHeartbeat { node: u64::MAX, boot: u32::MAX },
         Op::Register { node: 3, storage: StorageId(u128::MAX) },
-        Op::Found { cluster: ClusterId(u128::MAX) },
+        Op::InitClusterId { cluster: ClusterId(u128::MAX) },
         Op::Release { lock: LockName::new("web").unwrap(), key: AttemptKey([3; 16]) },
         Op::Proclaim { lock: lock.clone(), key, metadata: Metadata::new("[1]").unwrap() },
         Op::HandOver { lock: lock.clone(), key, to: Owner::new("ß").unwrap() },

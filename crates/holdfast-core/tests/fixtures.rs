@@ -10,11 +10,11 @@
 use std::fmt::Write;
 
 use holdfast_core::{
-    AccessText, Acquire, AcquireMany, AcquireWithOptions, Answer, AttemptKey, AttemptState, Batch,
-    BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, EncodedOp, Fence, HoldOptions,
-    Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner, Ownership, Permits,
-    Place, Prefix, Prefixes, Quota, Reason, RefusalReport, SessionId, SessionKey, SessionRef, Share,
-    SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
+    AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, AttemptState, Batch,
+    BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, CommandOutput, EncodedOp,
+    Fence, HoldOptions, Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner,
+    Ownership, Permits, Prefix, Prefixes, Quota, Reason, RefusalReport, SessionId, SessionKey, SessionRef,
+    Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -46,7 +46,7 @@ fn history() -> Vec<Batch> {
         })
     };
     let places = |locks: [&str; 2], n: u8| -> Vec<_> {
-        locks.iter().zip(n..).map(|(lock, n)| Place { lock: name(lock), key: key(n) }).collect()
+        locks.iter().zip(n..).map(|(lock, n)| AttemptRef { lock: name(lock), key: key(n) }).collect()
     };
     let acquire_many = |locks: [&str; 2], n: u8, owner: &str, wait_ms: u64| {
         let items = places(locks, n).into_iter().map(|place| Item { place, share: Share::Shared });
@@ -86,7 +86,7 @@ fn history() -> Vec<Batch> {
     };
     let at = |now: u64, ops: Vec<Op>| Batch { now: ClusterTime(now), ops };
     vec![
-        at(0, vec![Op::Found { cluster: ClusterId(0x0123_4567_89ab_cdef) }]),
+        at(0, vec![Op::InitClusterId { cluster: ClusterId(0x0123_4567_89ab_cdef) }]),
         at(1, (1..=3).map(|n| Op::Register { node: n, storage: StorageId(u128::from(n) << 90) }).collect()),
         at(
             1_000,
@@ -196,7 +196,10 @@ fn history() -> Vec<Batch> {
         ),
         at(
             5_000,
-            vec![Op::RaiseVersion { to: ClusterVersion::FIRST }, Op::Reopen { unix_ms: 1_700_000_000_123 }],
+            vec![
+                Op::RaiseVersion { to: ClusterVersion::FIRST },
+                Op::AdvanceFences { unix_ms: 1_700_000_000_123 },
+            ],
         ),
     ]
 }
@@ -411,7 +414,9 @@ fn a_log_and_a_snapshot_of_the_second_format_keep_their_meaning() {
         assert!(meaning(&table).contains("of a session: vera Left(QuotaFull)"));
         let renewal = Batch { now: table.now(), ops: history_2().ops.pop().into_iter().collect() };
         let outcome = table.apply(&renewal).outcomes.remove(0);
-        assert!(matches!(outcome, Ok(Answer::SessionWithForced(_, forced)) if forced[0].1 == Fence(16)));
+        assert!(
+            matches!(outcome, Ok(CommandOutput::SessionWithForced(_, forced)) if forced[0].1 == Fence(16))
+        );
     }
 }
 
@@ -440,7 +445,7 @@ fn history_3() -> Batch {
             share(taken),
         )
     };
-    let items = vec![Item { place: Place { lock: lock.clone(), key: key(85) }, share: share(1) }];
+    let items = vec![Item { place: AttemptRef { lock: lock.clone(), key: key(85) }, share: share(1) }];
     let items = LockList::new(items).unwrap();
     let by = Intervention { by: Owner::new("uma").unwrap(), reason: Reason::new("it is dead").unwrap() };
     let ops = vec![
@@ -472,7 +477,7 @@ fn history_3() -> Batch {
 fn format_3_is_written_byte_for_byte_as_in_its_fixtures() {
     let mut table = table_of(&read(&[LOG, LOG_2].concat()));
     let outcomes = table.apply(&history_3()).outcomes;
-    let slots: Vec<_> = outcomes.iter().flatten().map(Answer::slots).collect();
+    let slots: Vec<_> = outcomes.iter().flatten().map(CommandOutput::slots).collect();
     assert_eq!(written(&[history_3()]), LOG_3);
     assert_eq!(postcard::to_stdvec(&(outcomes, slots)).unwrap(), OUTCOMES_3);
     assert_eq!(snapshot_of(&table), SNAPSHOT_3);

@@ -108,7 +108,7 @@ fn every_transition() -> impl Iterator<Item = Op> {
         generation: 1,
         names: ["lock:a".into()].into(),
         unsupported: ["XADD".into()].into(),
-        strays: [(1, "lock:b".into())].into(),
+        direct_writes: [(1, "lock:b".into())].into(),
     };
     (0..).zip(transitions).map(change).chain([Op::NoteTraffic(Box::new(traffic))])
 }

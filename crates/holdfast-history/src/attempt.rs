@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::Operation;
 use crate::lease::Clock;
-use crate::outcome::{Answer, Outcome};
+use crate::outcome::{Outcome, Success};
 use crate::request::Request;
 use crate::share::Share;
 
@@ -98,7 +98,7 @@ impl<'a> Attempt<'a> {
         let fence = grant.granted().map(|(fence, _)| fence);
         let forced = self.forced.iter().filter(|(forced, _)| Some(*forced) == fence);
         end = forced.map(|(_, at)| *at).fold(end, u64::min);
-        for call in self.answered_between(grant.invoked, end).chain(self.unknown_between(grant.invoked, end))
+        for call in self.responded_between(grant.invoked, end).chain(self.unknown_between(grant.invoked, end))
         {
             if let Some(other) = sets_ttl_ms(call, self.ttl_min_ms).filter(|other| *other < ttl_ms) {
                 end = end.min(clock.lease_end_min(call.invoked.max(grant.invoked), other));
@@ -111,7 +111,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// The requests with a known outcome that overlap the interval from `after` to `before`.
-    fn answered_between(&self, after: u64, before: u64) -> impl Iterator<Item = &'a Operation> {
+    fn responded_between(&self, after: u64, before: u64) -> impl Iterator<Item = &'a Operation> {
         let sent = self.calls.partition_point(|call| call.invoked < before);
         let calls = (0..sent).rev().take_while(move |at| self.reach[*at] > after).map(|at| self.calls[at]);
         calls.filter(move |call| !call.is_unknown() && call.completed > after)
@@ -158,7 +158,7 @@ fn sets_ttl_ms(call: &Operation, ttl_min_ms: u64) -> Option<u64> {
 /// The fence in the attempt's own response, or the fence inferred for its Redis lock.
 pub(crate) fn own_fence(call: &Operation) -> Option<u64> {
     match call.outcome {
-        Outcome::Ok(Answer::Released { fence }) => fence,
+        Outcome::Ok(Success::Released { fence }) => fence,
         _ => call.granted().map(|(fence, _)| fence).or(call.take_fence),
     }
 }

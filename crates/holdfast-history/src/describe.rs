@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use crate::history::Operation;
-use crate::outcome::{Answer, Holder, Outcome, Refusal};
+use crate::outcome::{Holder, Outcome, Refusal, Success};
 use crate::request::Request;
 use crate::share::Share;
 
@@ -40,15 +40,15 @@ fn requested_share(acquire: &Request) -> String {
 /// Describes the outcome.
 pub(crate) fn outcome(operation: &Operation) -> String {
     match &operation.outcome {
-        Outcome::Ok(Answer::Granted { fence, ttl_ms, slots, .. }) => {
+        Outcome::Ok(Success::Granted { fence, ttl_ms, slots, .. }) => {
             format!("granted, fence {fence}, {ttl_ms} ms{}", in_slots(slots))
         }
-        Outcome::Ok(Answer::Released { fence: Some(fence) }) => format!("released, fence {fence}"),
-        Outcome::Ok(Answer::Released { fence: None }) => "left the queue".into(),
-        Outcome::Ok(Answer::Seen { holders, queue }) => seen(holders, queue.len()),
-        Outcome::Ok(Answer::Limited { limit }) => format!("the limit is {limit}"),
-        Outcome::Ok(Answer::Forced { fence }) => format!("ended, fence {fence}"),
-        Outcome::Ok(Answer::Done) => match operation.take_fence {
+        Outcome::Ok(Success::Released { fence: Some(fence) }) => format!("released, fence {fence}"),
+        Outcome::Ok(Success::Released { fence: None }) => "left the queue".into(),
+        Outcome::Ok(Success::Seen { holders, queue }) => seen(holders, queue.len()),
+        Outcome::Ok(Success::Limited { limit }) => format!("the limit is {limit}"),
+        Outcome::Ok(Success::Forced { fence }) => format!("ended, fence {fence}"),
+        Outcome::Ok(Success::Done) => match operation.take_fence {
             Some(fence) => format!("done; others saw fence {fence}"),
             None => "done".into(),
         },

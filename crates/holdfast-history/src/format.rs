@@ -102,7 +102,7 @@ pub struct Mark {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::outcome::{Answer, Code, Holder, Refusal};
+    use crate::outcome::{Code, Holder, Refusal, Success};
     use crate::request::HoldOptions;
     use crate::share::Mode;
 
@@ -148,8 +148,8 @@ mod tests {
         };
         let (process, node): (Arc<str>, Arc<str>) = ("c1".into(), "http://10.0.0.1:7101".into());
         let complete = |outcome| Entry::Complete(Complete { id: 1, at_ns: 2_100_000, outcome });
-        let granted = Answer::Granted { fence: 42, ttl_ms: 1_000, expires_in_ms: 1_000, slots: vec![] };
-        let in_slots = Answer::Granted { fence: 42, ttl_ms: 1_000, expires_in_ms: 1_000, slots: vec![0, 2] };
+        let granted = Success::Granted { fence: 42, ttl_ms: 1_000, expires_in_ms: 1_000, slots: vec![] };
+        let in_slots = Success::Granted { fence: 42, ttl_ms: 1_000, expires_in_ms: 1_000, slots: vec![0, 2] };
         let (mode, permits_of_one) = (Mode::Exclusive, Some(2));
         let holder = Holder {
             owner: "c2-3".into(),
@@ -165,7 +165,7 @@ mod tests {
         let conflict = Refusal { limit: Some(8), ..Code::LimitConflict.into() };
         let seen = |holder, queue: &[&str]| {
             let queue = queue.iter().map(|owner| (*owner).into()).collect();
-            complete(Outcome::Ok(Answer::Seen { holders: vec![holder], queue }))
+            complete(Outcome::Ok(Success::Seen { holders: vec![holder], queue }))
         };
         let invoke = |request| {
             let (process, node) = (process.clone(), node.clone());
@@ -189,16 +189,16 @@ mod tests {
             }),
             over_redis(Request::Extend { lock: "db".into(), attempt: "c9-1".into(), ttl_ms: 1_000 }),
             over_redis(Request::Delete { lock: "db".into(), attempt: "c9-1".into() }),
-            complete(Outcome::Ok(Answer::Done)),
+            complete(Outcome::Ok(Success::Done)),
             complete(Outcome::Ok(granted)),
             complete(Outcome::Ok(in_slots)),
             seen(holder, &["c3-1"]),
             seen(reader, &[]),
             seen(worker, &[]),
-            complete(Outcome::Ok(Answer::Limited { limit: 8 })),
-            complete(Outcome::Ok(Answer::Forced { fence: 41 })),
+            complete(Outcome::Ok(Success::Limited { limit: 8 })),
+            complete(Outcome::Ok(Success::Forced { fence: 41 })),
             complete(Outcome::Refused(conflict)),
-            complete(Outcome::Ok(Answer::Released { fence: Some(42) })),
+            complete(Outcome::Ok(Success::Released { fence: Some(42) })),
             complete(Outcome::Refused(held)),
             complete(Outcome::Unknown { why: "the connection was closed".into() }),
             Entry::Fault(Mark { at_ns: 5_000_000, text: "node 2 is cut off".into() }),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use crate::format::{Complete, Entry, Header, Invoke, Mark, VERSION};
-use crate::outcome::{Answer, Holder, Outcome};
+use crate::outcome::{Holder, Outcome, Success};
 use crate::request::Request;
 use crate::takes;
 
@@ -55,7 +55,7 @@ impl Operation {
     /// The fence and TTL of the granted lease. Returns `None` for a Redis lock whose fence is unknown.
     pub fn granted(&self) -> Option<(u64, u64)> {
         match self.outcome {
-            Outcome::Ok(Answer::Granted { fence, ttl_ms, .. }) => Some((fence, ttl_ms)),
+            Outcome::Ok(Success::Granted { fence, ttl_ms, .. }) => Some((fence, ttl_ms)),
             _ => self.take_fence.zip(self.leased_ms()),
         }
     }
@@ -63,8 +63,8 @@ impl Operation {
     /// The TTL of the lease that the response confirmed.
     pub(crate) fn leased_ms(&self) -> Option<u64> {
         match (&self.outcome, &self.request) {
-            (Outcome::Ok(Answer::Granted { ttl_ms, .. }), _)
-            | (Outcome::Ok(Answer::Done), Request::Take { ttl_ms, .. } | Request::Extend { ttl_ms, .. }) => {
+            (Outcome::Ok(Success::Granted { ttl_ms, .. }), _)
+            | (Outcome::Ok(Success::Done), Request::Take { ttl_ms, .. } | Request::Extend { ttl_ms, .. }) => {
                 Some(*ttl_ms)
             }
             _ => None,
@@ -73,15 +73,15 @@ impl Operation {
 
     /// Whether this is a successful Redis lock operation: `Take`, `Extend` or `Delete`.
     pub(crate) fn is_done(&self) -> bool {
-        self.outcome == Outcome::Ok(Answer::Done)
+        self.outcome == Outcome::Ok(Success::Done)
     }
 
     /// The fence of the hold that this operation ended.
     pub(crate) fn fence_ended(&self) -> Option<u64> {
         match (&self.outcome, &self.request) {
-            (Outcome::Ok(Answer::Released { fence }), _) => *fence,
-            (Outcome::Ok(Answer::Forced { fence }), _) => Some(*fence),
-            (Outcome::Ok(Answer::Done), Request::Delete { .. }) => self.take_fence,
+            (Outcome::Ok(Success::Released { fence }), _) => *fence,
+            (Outcome::Ok(Success::Forced { fence }), _) => Some(*fence),
+            (Outcome::Ok(Success::Done), Request::Delete { .. }) => self.take_fence,
             _ => None,
         }
     }
@@ -89,7 +89,7 @@ impl Operation {
     /// The holders that a read or a refusal shows.
     pub(crate) fn holders_shown(&self) -> &[Holder] {
         match &self.outcome {
-            Outcome::Ok(Answer::Seen { holders, .. }) => holders,
+            Outcome::Ok(Success::Seen { holders, .. }) => holders,
             Outcome::Refused(refusal) => refusal.holder.as_slice(),
             Outcome::Ok(_) | Outcome::Unknown { .. } => &[],
         }
@@ -211,14 +211,14 @@ impl HistoryBuilder {
 fn fits(request: &Request, outcome: &Outcome) -> bool {
     match (request, outcome) {
         (_, Outcome::Unknown { .. } | Outcome::Refused(_))
-        | (Request::Acquire { .. } | Request::Renew { .. }, Outcome::Ok(Answer::Granted { .. }))
-        | (Request::Release { .. }, Outcome::Ok(Answer::Released { .. }))
-        | (Request::Read { .. }, Outcome::Ok(Answer::Seen { .. }))
-        | (Request::Limit { .. }, Outcome::Ok(Answer::Limited { .. }))
-        | (Request::Force { .. }, Outcome::Ok(Answer::Forced { .. }))
+        | (Request::Acquire { .. } | Request::Renew { .. }, Outcome::Ok(Success::Granted { .. }))
+        | (Request::Release { .. }, Outcome::Ok(Success::Released { .. }))
+        | (Request::Read { .. }, Outcome::Ok(Success::Seen { .. }))
+        | (Request::Limit { .. }, Outcome::Ok(Success::Limited { .. }))
+        | (Request::Force { .. }, Outcome::Ok(Success::Forced { .. }))
         | (
             Request::Take { .. } | Request::Extend { .. } | Request::Delete { .. },
-            Outcome::Ok(Answer::Done),
+            Outcome::Ok(Success::Done),
         ) => true,
         (_, Outcome::Ok(_)) => false,
     }

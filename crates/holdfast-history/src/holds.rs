@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::attempt::{Attempt, attempts, may_force};
 use crate::history::{History, Operation};
 use crate::lease::Clock;
-use crate::outcome::{Answer, Code, Holder, Outcome};
+use crate::outcome::{Code, Holder, Outcome, Success};
 use crate::request::Request;
 use crate::share::Share;
 
@@ -173,13 +173,15 @@ fn is_plain(operation: &Operation) -> bool {
     let is_all = |share: Share| share == Share::All;
     match (&operation.request, &operation.outcome) {
         (Request::Limit { .. }, _) => false,
-        (_, Outcome::Ok(Answer::Seen { holders, .. })) => holders.iter().all(|holder| is_all(holder.share())),
+        (_, Outcome::Ok(Success::Seen { holders, .. })) => {
+            holders.iter().all(|holder| is_all(holder.share()))
+        }
         (request, _) => request.share().is_none_or(is_all),
     }
 }
 
 fn read<'a>(operation: &'a Operation, places: &HashMap<u64, usize>) -> Option<Read<'a>> {
-    let Outcome::Ok(Answer::Seen { holders, .. }) = &operation.outcome else { return None };
+    let Outcome::Ok(Success::Seen { holders, .. }) = &operation.outcome else { return None };
     let mut holders: Vec<_> = holders.iter().map(|holder| places[&holder.fence]).collect();
     holders.sort_unstable();
     Some(Read { by: operation, holders })
@@ -267,7 +269,7 @@ fn first_known<'a>(
 /// How much of the lock a read shows this hold to have.
 pub(crate) fn share_seen(operation: &Operation, fence: u64) -> Option<Share> {
     match &operation.outcome {
-        Outcome::Ok(Answer::Seen { holders, .. }) => {
+        Outcome::Ok(Success::Seen { holders, .. }) => {
             holders.iter().find(|holder| holder.fence == fence).map(Holder::share)
         }
         _ => None,
@@ -288,8 +290,8 @@ fn facts<'a>(
     facts.extend(fences_seen(operation).map(|fence| fact(Observed::Held(places[&fence]))));
     facts.extend(operation.fence_ended().map(|fence| fact(Observed::Ended(places[&fence]))));
     match &operation.outcome {
-        Outcome::Ok(Answer::Seen { holders, .. }) if holders.is_empty() => facts.push(fact(Observed::Free)),
-        Outcome::Ok(Answer::Released { fence: None }) => {
+        Outcome::Ok(Success::Seen { holders, .. }) if holders.is_empty() => facts.push(fact(Observed::Free)),
+        Outcome::Ok(Success::Released { fence: None }) => {
             facts.extend(holds_of(operation, attempts, places).map(Observed::NotHeld).map(fact));
         }
         Outcome::Refused(refusal) if refusal.code.denies_hold() => {

@@ -27,7 +27,7 @@ pub use checks::check;
 pub use history::{Condition, History, HistoryError, Operation};
 pub use html_report::html_report;
 pub use outages::Outage;
-pub use outcome::{Answer, Code, Holder, Outcome, Refusal};
+pub use outcome::{Code, Holder, Outcome, Refusal, Success};
 pub use read::read;
 pub use request::{HoldOptions, Request};
 pub use share::Mode;

@@ -11,7 +11,7 @@ use crate::share::{Mode, Share};
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Outcome {
     /// A success.
-    Ok(Answer),
+    Ok(Success),
     /// The service rejected the request, with no effect beyond what the error code implies.
     Refused(Refusal),
     /// The request may have taken effect, or may still do so.
@@ -32,7 +32,7 @@ impl Outcome {
 /// A success.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum Answer {
+pub enum Success {
     /// The response to an acquire or a renewal.
     Granted {
         /// The grant's fence.

@@ -185,7 +185,7 @@ impl Serialize for Violation {
 
 impl Counts {
     pub(crate) fn of(history: &History) -> Self {
-        use crate::outcome::{Answer, Outcome};
+        use crate::outcome::{Outcome, Success};
         use crate::request::Request;
         use std::collections::HashSet;
         let mut counts = Self { operations: history.operations.len(), ..Self::default() };
@@ -194,14 +194,14 @@ impl Counts {
             locks.insert(operation.request.lock());
             processes.insert(&operation.process);
             match &operation.outcome {
-                Outcome::Ok(Answer::Granted { fence, .. }) => {
+                Outcome::Ok(Success::Granted { fence, .. }) => {
                     fences.insert(*fence);
                 }
-                Outcome::Ok(Answer::Seen { .. }) => counts.reads += 1,
-                Outcome::Ok(Answer::Done) => {
+                Outcome::Ok(Success::Seen { .. }) => counts.reads += 1,
+                Outcome::Ok(Success::Done) => {
                     counts.takes += usize::from(matches!(operation.request, Request::Take { .. }))
                 }
-                Outcome::Ok(Answer::Released { .. } | Answer::Limited { .. } | Answer::Forced { .. }) => {}
+                Outcome::Ok(Success::Released { .. } | Success::Limited { .. } | Success::Forced { .. }) => {}
                 Outcome::Refused(_) => counts.refused += 1,
                 Outcome::Unknown { .. } => counts.unknown += 1,
             }

@@ -234,7 +234,7 @@ async fn a_script_that_needs_the_long_budget_has_its_effects_once() {
 #[tokio::test]
 async fn a_key_that_a_script_computes_needs_permission_too() {
     let mut client = Client::new();
-    client.environment.rights = Arc::new(|_, name| name == b"lock");
+    client.environment.permissions = Arc::new(|_, name| name == b"lock");
     client.fails(&[("return redis.call('incr', KEYS[1] .. ':fence')", "NOPERM")]).await;
 }
 
@@ -258,7 +258,7 @@ async fn a_quick_script_runs_while_an_unknown_one_blocks_its_thread() {
     client.run(&renewal, "").await;
 
     let (mut other, inside) = (client.clone(), gate.clone());
-    other.environment.rights = Arc::new(move |_, _| {
+    other.environment.permissions = Arc::new(move |_, _| {
         inside.wait();
         true
     });

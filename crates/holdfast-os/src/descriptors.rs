@@ -31,8 +31,8 @@ fn raised(limit: Rlimit) -> Rlimit {
 /// Counts the entries of the directory that lists the descriptors.
 ///
 /// Excludes the descriptor used for the listing. `EMFILE` means that the count has reached the limit.
-pub(crate) fn count_in(folder: &str) -> Option<u64> {
-    match std::fs::read_dir(folder) {
+pub(crate) fn count_in(directory: &str) -> Option<u64> {
+    match std::fs::read_dir(directory) {
         Ok(open) => Some((open.count() as u64).saturating_sub(1)),
         Err(error) if error.raw_os_error() == Some(libc::EMFILE) => descriptors_max(),
         Err(_) => None,

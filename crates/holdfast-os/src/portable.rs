@@ -110,10 +110,10 @@ mod tests {
 
     #[test]
     fn an_open_file_and_its_path_have_the_same_id() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let id = file_id(&rustix::fs::fstat(std::fs::File::open(folder).unwrap()).unwrap());
-        assert_eq!((file_id_at(folder), crate::file_id_at(folder)), (Ok(id), Ok(id)));
-        assert_ne!(file_id_at(&folder.join("src")), Ok(id));
-        assert_eq!(file_id_at(&folder.join("missing")), Err(Errno::NOENT));
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR"));
+        let id = file_id(&rustix::fs::fstat(std::fs::File::open(directory).unwrap()).unwrap());
+        assert_eq!((file_id_at(directory), crate::file_id_at(directory)), (Ok(id), Ok(id)));
+        assert_ne!(file_id_at(&directory.join("src")), Ok(id));
+        assert_eq!(file_id_at(&directory.join("missing")), Err(Errno::NOENT));
     }
 }

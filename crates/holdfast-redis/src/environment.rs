@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 /// Says whether the caller may access a key or a channel of this name.
-pub type Rights = Arc<dyn Fn(Access, &[u8]) -> bool + Send + Sync>;
+pub type Permissions = Arc<dyn Fn(Access, &[u8]) -> bool + Send + Sync>;
 /// Counts the subscribers that a message on this channel reaches, and subtracts its work from the second argument.
 pub type Subscribers = Arc<dyn Fn(&[u8], &mut u64) -> usize + Send + Sync>;
 
@@ -17,7 +17,7 @@ pub struct Environment {
     /// Whether `FLUSHDB` and `FLUSHALL` work.
     pub may_flush: bool,
     /// The permission check for every access, including those from scripts.
-    pub rights: Rights,
+    pub permissions: Permissions,
     /// Computes the reply to `PUBLISH`.
     pub subscribers: Subscribers,
 }
@@ -29,7 +29,7 @@ impl Environment {
             db: 0,
             wall_clock_ms,
             may_flush: true,
-            rights: Arc::new(|_, _| true),
+            permissions: Arc::new(|_, _| true),
             subscribers: Arc::new(|_, _| 0),
         }
     }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use holdfast_core::keys::Draft;
 use holdfast_core::work;
 
-use crate::commands::context::{Answer, Clock, CommandContext, check_permission, refused};
+use crate::commands::context::{Clock, CommandContext, CommandResult, check_permission, refused};
 use crate::environment::{Access, Environment};
 use crate::protocol::reply::{REPLY_BYTES_MAX, Reply};
 use crate::table::{Command, Handler, Kind, lookup};
@@ -17,17 +17,17 @@ use crate::table::{Command, Handler, Kind, lookup};
 ///
 /// A blocking pop does not wait: it answers [`Reply::NullArray`] if all its lists are empty.
 pub fn execute(draft: &mut Draft, parts: &[Bytes], environment: &mut Environment) -> Reply {
-    let answer = lookup(parts).and_then(|command| run(command, draft, parts, environment, Clock::Wall));
-    answer.unwrap_or_else(|error| error)
+    let result = lookup(parts).and_then(|command| run(command, draft, parts, environment, Clock::Wall));
+    result.unwrap_or_else(|error| error)
 }
 
 /// Runs a command for which [`Command::needs_state`] is false.
 pub fn execute_stateless(parts: &[Bytes], environment: &mut Environment) -> Reply {
-    let answer = lookup(parts).and_then(|command| match command.handler {
+    let result = lookup(parts).and_then(|command| match command.handler {
         Handler::Stateless(handler) => handler(parts, environment),
         Handler::OnDraft(_) | Handler::Caller => Err(not_here(command)),
     });
-    answer.unwrap_or_else(|error| error)
+    result.unwrap_or_else(|error| error)
 }
 
 pub(crate) fn run(
@@ -36,7 +36,7 @@ pub(crate) fn run(
     parts: &[Bytes],
     environment: &mut Environment,
     clock: Clock,
-) -> Answer {
+) -> CommandResult {
     let handler = match command.handler {
         Handler::OnDraft(handler) => handler,
         Handler::Stateless(handler) => return handler(parts, environment),
@@ -48,11 +48,11 @@ pub(crate) fn run(
         .spend(parts.iter().map(|part| work::VISIT + work::of_bytes(part.len()) / 8).sum())
         .map_err(refused)?;
     let checkpoint = draft.checkpoint();
-    let answer = handler(&mut CommandContext { name: command.name, parts, draft, environment, clock });
-    answer.and_then(|reply| within_limits(reply, draft)).inspect_err(|_| draft.roll_back(checkpoint))
+    let result = handler(&mut CommandContext { name: command.name, parts, draft, environment, clock });
+    result.and_then(|reply| within_limits(reply, draft)).inspect_err(|_| draft.roll_back(checkpoint))
 }
 
-fn within_limits(reply: Reply, draft: &mut Draft) -> Answer {
+fn within_limits(reply: Reply, draft: &mut Draft) -> CommandResult {
     let size = reply.size();
     draft.spend(work::of_bytes(size.min(REPLY_BYTES_MAX))).map_err(refused)?;
     if size > REPLY_BYTES_MAX {

@@ -11,7 +11,7 @@ mod table;
 
 pub use crate::commands::lists::{BlockingPop, blocking_timeout};
 pub use crate::commands::server::CHANNEL_LEN_MAX;
-pub use crate::environment::{Access, Environment, Rights, Subscribers};
+pub use crate::environment::{Access, Environment, Permissions, Subscribers};
 pub use crate::execute::{execute, execute_stateless};
 pub use crate::protocol::error_kind::{ErrorKind, ErrorReply};
 pub use crate::protocol::errors;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::commands::context::{Answer, CommandContext};
+use crate::commands::context::{CommandContext, CommandResult};
 use crate::commands::{expiry, hashes, keys, lists, server, sets, sorted_sets, strings};
 use crate::environment::Environment;
 use crate::protocol::errors;
@@ -56,8 +56,8 @@ pub(crate) enum Handler {
     Caller,
 }
 
-type OnDraft = fn(&mut CommandContext<'_>) -> Answer;
-type Stateless = fn(&[Bytes], &mut Environment) -> Answer;
+type OnDraft = fn(&mut CommandContext<'_>) -> CommandResult;
+type Stateless = fn(&[Bytes], &mut Environment) -> CommandResult;
 
 /// The most frequent commands come first.
 static COMMANDS: &[Command] = &[

@@ -11,7 +11,7 @@
 //! The layers above rely on two guarantees:
 //!
 //! - Requests on one lane start in the order in which they were sent. Responses may arrive in any order.
-//! - A call fails with `NotSent` only if the peer cannot have received it. Otherwise it fails with `NoAnswer`, and may
+//! - A call fails with `NotSent` only if the peer cannot have received it. Otherwise it fails with `NoResponse`, and may
 //!   have taken effect. This layer never resends a request.
 //!
 //! [`TcpTransport`] sends requests and [`serve`] handles them. They share a [`Peering`], and use tokio's sockets, clock

@@ -24,9 +24,9 @@ pub(crate) mod status;
 pub(crate) mod watch;
 
 pub use crate::network::messages::Vitals;
-pub use crate::propose::error::{CallFailure, Unanswered};
+pub use crate::propose::error::{CallFailure, RequestError};
 pub use access::AccessApplied;
-pub use acquire::{Delivery, Started, Waiting};
+pub use acquire::{AcquireState, Delivery, Waiting};
 pub use calls::{Attempt, Consistency, ManyAttempt, WaitOutcome};
 pub use checks::{CheckKind, Restart, Severity};
 pub use cluster_health::{ClusterHealth, HealthStatus};

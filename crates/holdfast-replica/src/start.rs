@@ -3,8 +3,8 @@
 #[cfg(test)]
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod compatibility_tests;
-pub(crate) mod directory;
 pub(crate) mod founding;
+pub(crate) mod known_peers;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod node;
 pub(crate) mod open;
@@ -15,7 +15,7 @@ pub(crate) mod registration;
 pub(crate) mod restore;
 pub(crate) mod wiring;
 
-pub use directory::Directory;
+pub use known_peers::KnownPeers;
 pub use node::{NodeEventStream, NodeOptions, NodeReplica, StartMode, open};
-pub use open::{OpenError, OpenFolder};
+pub use open::{DataDir, OpenError};
 pub use wiring::ReplicaParts;

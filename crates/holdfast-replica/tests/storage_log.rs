@@ -10,8 +10,8 @@
 mod crashes;
 #[path = "storage_log/damage.rs"]
 mod damage;
-#[path = "storage_log/folder.rs"]
-mod folder;
+#[path = "storage_log/directory.rs"]
+mod directory;
 #[path = "storage_log/full_disk.rs"]
 mod full_disk;
 #[path = "storage_log/model.rs"]

@@ -92,20 +92,20 @@ pub async fn dev_cluster(options: DevOptions) -> Result<DevCluster, ServeError> 
         move || prepare(&options)
     })
     .await;
-    let Prepared { folder, temporary, listeners, certs } =
-        prepared.map_err(|panic| ServeError::Folder(panic.into()))??;
+    let Prepared { directory, temporary, listeners, certs } =
+        prepared.map_err(|panic| ServeError::Directory(panic.into()))??;
     let shared = ServeOptions {
         metrics_prefixes: options.metrics_prefixes,
         certs: certs.as_ref().map(|certs| certs.node.clone()),
         ..ServeOptions::default()
     };
     let is_exposed = !listeners[0].client.local_addr().map_err(no_address)?.ip().is_loopback();
-    let nodes = start_all(listeners, &folder, options.timing, &shared).await?;
+    let nodes = start_all(listeners, &directory, options.timing, &shared).await?;
     Ok(DevCluster { is_exposed, ..run_all(nodes, temporary, certs) })
 }
 
 struct Prepared {
-    folder: PathBuf,
+    directory: PathBuf,
     temporary: Option<TempDir>,
     listeners: Vec<Listeners>,
     certs: Option<DevCerts>,
@@ -115,18 +115,20 @@ struct Prepared {
 fn prepare(options: &DevOptions) -> Result<Prepared, ServeError> {
     let temporary = match options.data_dir {
         Some(_) => None,
-        None => Some(tempfile::Builder::new().prefix("holdfast-dev-").tempdir().map_err(ServeError::Folder)?),
+        None => {
+            Some(tempfile::Builder::new().prefix("holdfast-dev-").tempdir().map_err(ServeError::Directory)?)
+        }
     };
-    let folder = options.data_dir.as_deref().or(temporary.as_ref().map(TempDir::path));
-    let folder = folder.expect("either a folder was given or a temporary one was made");
+    let directory = options.data_dir.as_deref().or(temporary.as_ref().map(TempDir::path));
+    let directory = directory.expect("either a folder was given or a temporary one was made");
     let shape = PortLayout { nodes: options.nodes, base_port: options.base_port };
-    shape.check(folder)?;
+    shape.check(directory)?;
     let listeners = listeners(&options.host, options.nodes, options.base_port)?;
-    shape.save(folder)?;
+    shape.save(directory)?;
     let address = listeners[0].client.local_addr().map_err(no_address)?.ip();
-    let certs = options.secure.then(|| DevCerts::issue(folder, address)).transpose();
+    let certs = options.secure.then(|| DevCerts::issue(directory, address)).transpose();
     let certs = certs.map_err(|error| ServeError::Refused(error.to_string()))?;
-    Ok(Prepared { folder: folder.to_owned(), temporary, listeners, certs })
+    Ok(Prepared { directory: directory.to_owned(), temporary, listeners, certs })
 }
 
 fn listeners(host: &str, nodes: u16, base_port: u16) -> Result<Vec<Listeners>, ServeError> {
@@ -192,7 +194,7 @@ fn no_address(source: std::io::Error) -> ServeError {
 
 async fn start_all(
     all: Vec<Listeners>,
-    folder: &Path,
+    directory: &Path,
     timing: Timing,
     shared: &ServeOptions,
 ) -> Result<Vec<Node>, ServeError> {
@@ -205,7 +207,7 @@ async fn start_all(
     for (listeners, node_id) in all.into_iter().zip(1..) {
         let options = ServeOptions {
             node_id: Some(node_id),
-            data_dir: Some(folder.join(format!("node-{node_id}"))),
+            data_dir: Some(directory.join(format!("node-{node_id}"))),
             ..shared.clone()
         };
         let mut config = options.resolve().map_err(|error| ServeError::Refused(error.to_string()))?;
@@ -279,9 +281,10 @@ impl DevCluster {
             result = result.and(ended);
         }
         self.services.clear();
-        if let Some(folder) = self.temporary.take() {
-            let removed = spawn_blocking(|| folder.close()).await.unwrap_or_else(|panic| Err(panic.into()));
-            result = result.and(removed.map_err(ServeError::Folder));
+        if let Some(directory) = self.temporary.take() {
+            let removed =
+                spawn_blocking(|| directory.close()).await.unwrap_or_else(|panic| Err(panic.into()));
+            result = result.and(removed.map_err(ServeError::Directory));
         }
         result
     }

@@ -29,7 +29,7 @@ pub enum ServeError {
     Refused(String),
     /// The directory of a development cluster cannot be made.
     #[error("cannot use the cluster's data directory: {0}")]
-    Folder(io::Error),
+    Directory(io::Error),
     /// The replica stopped unexpectedly.
     #[error("the node cannot continue: {0}")]
     Failed(String),

@@ -36,7 +36,7 @@ pub(crate) struct IssuerKeys {
     configs: BTreeMap<String, IssuerConfig>,
     certificates: Option<Certificates>,
     /// Caches each issuer's keys, so that they are available after a restart while the issuer is unreachable.
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl IssuerKeys {
@@ -45,7 +45,7 @@ impl IssuerKeys {
         certificates: Option<Certificates>,
         data_dir: &Path,
     ) -> Self {
-        Self { configs, certificates, folder: data_dir.join("issuer-keys") }
+        Self { configs, certificates, directory: data_dir.join("issuer-keys") }
     }
 
     fn config(&self, issuer: &str) -> &IssuerConfig {
@@ -59,7 +59,7 @@ impl IssuerKeys {
             Some(KeyLocation::File(path)) => path.display().to_string(),
             None => String::new(),
         };
-        self.folder.join(format!("{:x}.json", Sha256::digest(format!("{issuer} {url}"))))
+        self.directory.join(format!("{:x}.json", Sha256::digest(format!("{issuer} {url}"))))
     }
 
     async fn fetch(&self, issuer: &str, url: Option<&Uri>) -> Result<Vec<IssuerKey>, String> {
@@ -70,10 +70,10 @@ impl IssuerKeys {
         };
         let document = fetcher.get(&url).await?;
         let keys = IssuerKey::parse_set(&document).map_err(|error| format!("{url} {error}"))?;
-        let (folder, copy) = (self.folder.clone(), self.copy_of(issuer));
+        let (directory, copy) = (self.directory.clone(), self.copy_of(issuer));
         // Write the cache in the background, so that a slow disk does not delay new keys.
         tokio::task::spawn_blocking(move || {
-            if let Err(error) = write_copy(&folder, &copy, &document) {
+            if let Err(error) = write_copy(&directory, &copy, &document) {
                 tracing::warn!(%error, file = %copy.display(), "cannot cache an issuer's keys on disk");
             }
         });
@@ -170,10 +170,10 @@ impl Fetcher {
         if let Some(token) = &self.token {
             request = request.header(AUTHORIZATION, format!("Bearer {token}"));
         }
-        let answer = self.http.request(request.body(Empty::new())?).await?;
-        match answer.status() {
+        let response = self.http.request(request.body(Empty::new())?).await?;
+        match response.status() {
             StatusCode::OK => {
-                Ok(Limited::new(answer.into_body(), DOCUMENT_LEN_MAX).collect().await?.to_bytes())
+                Ok(Limited::new(response.into_body(), DOCUMENT_LEN_MAX).collect().await?.to_bytes())
             }
             status @ (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
                 Err(format!("status {status}; it needs a valid token= in the option `issuers`").into())
@@ -195,14 +195,14 @@ async fn read(path: &Path) -> Result<Vec<u8>, String> {
     }
 }
 
-fn write_copy(folder: &Path, path: &Path, document: &[u8]) -> io::Result<()> {
+fn write_copy(directory: &Path, path: &Path, document: &[u8]) -> io::Result<()> {
     if std::fs::read(path).is_ok_and(|known| known == document) {
         return Ok(());
     }
-    if !folder.is_dir() {
-        std::fs::create_dir(folder)?;
+    if !directory.is_dir() {
+        std::fs::create_dir(directory)?;
     }
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
+    let mut file = tempfile::NamedTempFile::new_in(directory)?;
     file.write_all(document)?;
     file.as_file().sync_all()?;
     file.persist(path).map(drop).map_err(|failure| failure.error)

@@ -74,7 +74,7 @@ impl<P: Protocol> Listener<P> {
                 biased;
                 () = stop_requested(&mut stop) => break,
                 Some(port) = ports_to_close.recv() => acceptor.close(port),
-                () = probes.answer_next() => {}
+                () = probes.respond_to_next() => {}
                 never = &mut follow_limits => match never {},
                 Some(ended) = tasks.join_next() => log_panic(ended),
                 _ = sweep.tick() => {

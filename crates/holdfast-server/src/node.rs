@@ -400,10 +400,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_in_a_handler_becomes_a_problem_with_the_request_id() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let options = ServeOptions {
             node_id: Some(1),
-            data_dir: Some(folder.path().into()),
+            data_dir: Some(directory.path().into()),
             listen: Some("127.0.0.1:0".into()),
             peer_listen: Some("127.0.0.1:0".into()),
             ..ServeOptions::default()

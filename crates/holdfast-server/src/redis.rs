@@ -1,12 +1,11 @@
 //! Connection handling for the Redis port and the Sentinel port.
 //!
-//! `wire` buffers a connection's input and output, `conversation` parses commands and sends the replies in order, and
+//! `wire` buffers a connection's input and output, `resp_connection` parses commands and sends the replies in order, and
 //! `dispatch` decides how each command runs. Commands that only affect the connection, such as `HELLO` and `CLIENT`,
 //! are handled here. Keys, scripts and channels are handled by [`RedisService`].
 
 mod client_command;
 mod clients;
-mod conversation;
 mod dispatch;
 mod figures;
 mod handshake;
@@ -14,6 +13,7 @@ mod info;
 mod loading;
 mod multi;
 mod port;
+mod resp_connection;
 mod sentinel;
 mod stackexchange;
 mod state;
@@ -26,9 +26,9 @@ use std::sync::Arc;
 use holdfast_service::redis::RedisService;
 use tokio::sync::watch;
 
-use self::conversation::Conversation;
 pub(crate) use self::loading::Loading;
 pub(crate) use self::port::{RELEASE_TIMEOUT, RedisPort};
+use self::resp_connection::RespConnection;
 use self::state::ConnectionState;
 use crate::listener::{ClientStream, Connection, Ended, Protocol};
 
@@ -44,10 +44,10 @@ impl Protocol for RedisPort {
         let state = ConnectionState::new(self, connection, &listed);
         // Some clients connect at application startup and send nothing until they need a lock.
         connection.may_idle.set(self.redis.is_known(&state.caller));
-        let conversation = Conversation::new(state, stream);
+        let resp_connection = RespConnection::new(state, stream);
         tokio::select! {
             biased;
-            ended = conversation.run(stop) => ended,
+            ended = resp_connection.run(stop) => ended,
             () = listed.killed() => Ended::Closed,
         }
     }

@@ -14,10 +14,10 @@ mod overview;
 mod owners;
 mod params;
 mod prefixes;
+mod report_params;
 mod router;
 mod schema_rules;
 mod sessions;
-mod survey_params;
 mod terraform;
 mod upstream;
 

@@ -128,7 +128,7 @@ pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &Backup
             }
             Err(error) => {
                 stats.count_failure();
-                tracing::error!(%error, folder = %plan.dir.display(), "a backup has failed");
+                tracing::error!(%error, directory = %plan.dir.display(), "a backup has failed");
                 plan.every.min(RETRY_AFTER)
             }
         };
@@ -156,7 +156,7 @@ async fn copy_state(replica: &NodeReplica) -> Result<Backup, BackupFailure> {
     let deadline = Instant::now() + LEADER_WAIT;
     loop {
         match replica.backup().await {
-            Err(BackupFailure::Unanswered(_)) if Instant::now() < deadline => {}
+            Err(BackupFailure::RequestError(_)) if Instant::now() < deadline => {}
             result => return result,
         }
         tokio::time::sleep(LEADER_POLL_INTERVAL).await;
@@ -177,7 +177,7 @@ async fn on_own_thread<T: Send + 'static>(
             return result.map_err(|_| io::Error::other("the backup thread panicked"));
         }
         stats.count_failure();
-        tracing::error!(folder = %plan.dir.display(), "a backup is taking too long: check the disk of the backup directory");
+        tracing::error!(directory = %plan.dir.display(), "a backup is taking too long: check the disk of the backup directory");
     }
 }
 
@@ -306,8 +306,8 @@ mod tests {
     #[test]
     fn hourly_and_yearly_schedules_resume_from_the_newest_backup_file() {
         for every in [1, 8_784].map(Duration::from_hours) {
-            let folder = tempfile::tempdir().unwrap();
-            let plan = BackupPlan { every, dir: folder.path().into(), keep: 1 };
+            let directory = tempfile::tempdir().unwrap();
+            let plan = BackupPlan { every, dir: directory.path().into(), keep: 1 };
             let file = fs::File::create(plan.dir.join(own().name(&header(1, 1)))).unwrap();
             let start = SystemTime::now();
             file.set_modified(start - every / 4).unwrap();
@@ -327,10 +327,10 @@ mod tests {
 
     /// Takes backups at these times and indices. Returns the indices that remain.
     fn left_of(keep: usize, taken: &[(u64, u64)]) -> Vec<u64> {
-        let folder = tempfile::tempdir().unwrap();
-        let plan = BackupPlan { every: Duration::from_secs(1), dir: folder.path().into(), keep };
+        let directory = tempfile::tempdir().unwrap();
+        let plan = BackupPlan { every: Duration::from_secs(1), dir: directory.path().into(), keep };
         for (unix_s, index) in taken {
-            let path = folder.path().join(own().name(&header(unix_s * 1_000, *index)));
+            let path = directory.path().join(own().name(&header(unix_s * 1_000, *index)));
             fs::write(&path, "").unwrap();
             own().prune(&plan, &path).unwrap();
             assert!(path.exists(), "the one that was just taken is gone");
@@ -353,8 +353,8 @@ mod tests {
 
     #[test]
     fn pruning_deletes_only_this_nodes_oldest_and_unfinished_files() {
-        let folder = tempfile::tempdir().unwrap();
-        let plan = BackupPlan { every: Duration::from_secs(1), dir: folder.path().into(), keep: 2 };
+        let directory = tempfile::tempdir().unwrap();
+        let plan = BackupPlan { every: Duration::from_secs(1), dir: directory.path().into(), keep: 2 };
         let taken: Vec<_> = (1..=4).map(|n| own().name(&header(1_700_000_000_000 + n * 1_000, n))).collect();
         let others = [
             "holdfast-00ff-22-20231114T221320123Z-42.hfbackup",
@@ -366,11 +366,11 @@ mod tests {
         ];
         let unfinished = format!("{}.7.part", taken[3]);
         for name in taken.iter().map(String::as_str).chain(others).chain([&*unfinished]) {
-            fs::write(folder.path().join(name), "").unwrap();
+            fs::write(directory.path().join(name), "").unwrap();
         }
         own().remove_unfinished(&plan);
-        own().prune(&plan, &folder.path().join(&taken[3])).unwrap();
-        let mut left: Vec<_> = fs::read_dir(folder.path())
+        own().prune(&plan, &directory.path().join(&taken[3])).unwrap();
+        let mut left: Vec<_> = fs::read_dir(directory.path())
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())
             .collect();

@@ -20,7 +20,7 @@ use crate::overview::Selection;
 use crate::service::Service;
 
 /// The immediate result of an acquire.
-pub enum Acquired<'a, G> {
+pub enum AcquireResult<'a, G> {
     /// The caller holds the lock.
     Granted(Granted<G>),
     /// The caller has a place in the queue. A protocol can free its buffers before it awaits this.
@@ -52,15 +52,19 @@ impl Service {
     }
 
     /// Like [`Service::run`]. A queued call is audited when its wait ends.
-    pub(crate) async fn run_acquire<'a, G: Send + 'a, F: Future<Output = ServiceResult<Acquired<'a, G>>>>(
+    pub(crate) async fn run_acquire<
+        'a,
+        G: Send + 'a,
+        F: Future<Output = ServiceResult<AcquireResult<'a, G>>>,
+    >(
         &'a self,
         context: &'a RequestContext,
         operation: Operation,
         scope: Scope<'a>,
         work: impl FnOnce() -> F,
-    ) -> ServiceResult<Acquired<'a, G>> {
+    ) -> ServiceResult<AcquireResult<'a, G>> {
         match self.checked(context, operation, &scope, work).await {
-            Ok(Acquired::Queued(wait)) => Ok(Acquired::Queued(Box::pin(async move {
+            Ok(AcquireResult::Queued(wait)) => Ok(AcquireResult::Queued(Box::pin(async move {
                 context.finish(self.until_revoked(context, operation, &scope, wait).await)
             }))),
             decided => context.finish(decided),

@@ -4,7 +4,7 @@ use holdfast_api::latest::{ErrorCode, HeldBy, InvalidArgument, Problem};
 use holdfast_core::{HolderSummary, Rejection, format_ms};
 use holdfast_replica::backup::BackupFailure;
 use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};
-use holdfast_replica::requests::{CallFailure, Unanswered};
+use holdfast_replica::requests::{CallFailure, RequestError};
 use tokio::task::JoinError;
 
 /// The result of an operation.
@@ -99,11 +99,13 @@ fn code_of(failure: &CallFailure) -> ErrorCode {
             Rejection::AlreadyDone { .. } => ErrorCode::AlreadyDone,
             Rejection::FencesExhausted | Rejection::ForeignStorage => ErrorCode::Internal,
         },
-        CallFailure::Unanswered(unanswered) => match unanswered {
-            Unanswered::NoLeader(_) | Unanswered::Closing | Unanswered::Overloaded(_) => ErrorCode::NoLeader,
-            Unanswered::UnknownOutcome(_) => ErrorCode::UnknownOutcome,
-            Unanswered::NoSpace(_) => ErrorCode::NoSpace,
-            Unanswered::UpgradePending { .. } => ErrorCode::UpgradePending,
+        CallFailure::RequestError(request_error) => match request_error {
+            RequestError::NoLeader(_) | RequestError::Closing | RequestError::Overloaded(_) => {
+                ErrorCode::NoLeader
+            }
+            RequestError::UnknownOutcome(_) => ErrorCode::UnknownOutcome,
+            RequestError::NoSpace(_) => ErrorCode::NoSpace,
+            RequestError::UpgradePending { .. } => ErrorCode::UpgradePending,
         },
     }
 }
@@ -187,11 +189,11 @@ impl From<CallFailure> for ServiceError {
         match failure {
             CallFailure::Rejected(rejection) => error.with_fields_of(&rejection),
             // Keep the code, which released clients retry on, but replace its misleading title.
-            CallFailure::Unanswered(Unanswered::Overloaded(_)) => {
+            CallFailure::RequestError(RequestError::Overloaded(_)) => {
                 error.0.title = "The node is overloaded".into();
                 error
             }
-            CallFailure::Unanswered(_) => error,
+            CallFailure::RequestError(_) => error,
         }
     }
 }
@@ -200,7 +202,7 @@ impl From<BackupFailure> for ServiceError {
     fn from(failure: BackupFailure) -> Self {
         let advice = "Wait until a backup has finished, or use another node.";
         match failure {
-            BackupFailure::Unanswered(unanswered) => unanswered.into(),
+            BackupFailure::RequestError(request_error) => request_error.into(),
             BackupFailure::Busy => {
                 Self::new(ErrorCode::BackupInProgress, sentence(&failure.to_string(), advice))
             }
@@ -217,7 +219,7 @@ impl From<JoinError> for ServiceError {
 impl From<ChangeFailure> for ServiceError {
     fn from(failure: ChangeFailure) -> Self {
         let code = match failure {
-            ChangeFailure::Unanswered(unanswered) => return unanswered.into(),
+            ChangeFailure::RequestError(request_error) => return request_error.into(),
             ChangeFailure::Refused(ChangeRefusal::Unsafe(_)) => ErrorCode::Unsafe,
             ChangeFailure::Refused(ChangeRefusal::InProgress) => ErrorCode::ChangeInProgress,
             ChangeFailure::Refused(ChangeRefusal::NoSuchMember(_)) => ErrorCode::NotFound,
@@ -227,9 +229,9 @@ impl From<ChangeFailure> for ServiceError {
     }
 }
 
-impl From<Unanswered> for ServiceError {
-    fn from(unanswered: Unanswered) -> Self {
-        CallFailure::from(unanswered).into()
+impl From<RequestError> for ServiceError {
+    fn from(request_error: RequestError) -> Self {
+        CallFailure::from(request_error).into()
     }
 }
 
@@ -274,20 +276,20 @@ mod tests {
 
     #[test]
     fn an_overloaded_node_does_not_say_that_it_knows_no_leader() {
-        let ServiceError(problem) = Unanswered::Overloaded(Overload::LargeReads).into();
+        let ServiceError(problem) = RequestError::Overloaded(Overload::LargeReads).into();
         assert_eq!((problem.code, problem.title.as_str()), (ErrorCode::NoLeader, "The node is overloaded"));
         assert!(!problem.detail.contains("leader"), "{}", problem.detail);
     }
 
     #[test]
     fn a_lost_majority_never_looks_like_a_lost_lock() {
-        for unanswered in [
-            Unanswered::NoLeader("none".into()),
-            Unanswered::Closing,
-            Unanswered::UnknownOutcome("cut".into()),
-            Unanswered::NoSpace("full".into()),
+        for request_error in [
+            RequestError::NoLeader("none".into()),
+            RequestError::Closing,
+            RequestError::UnknownOutcome("cut".into()),
+            RequestError::NoSpace("full".into()),
         ] {
-            assert!(ServiceError::from(unanswered).code().status() >= 503);
+            assert!(ServiceError::from(request_error).code().status() >= 503);
         }
     }
 

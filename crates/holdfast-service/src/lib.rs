@@ -15,7 +15,7 @@ mod metrics;
 mod operation;
 mod operations;
 mod overview;
-mod question;
+mod peer_query;
 pub mod redis;
 mod redis_clients;
 mod service;
@@ -24,7 +24,7 @@ mod token_hashes;
 
 pub use access::{AuditConfig, AuditLevel, AuditLog, KeySource};
 pub use backups::BackupPlan;
-pub use checks::{Acquired, Granted, Queued};
+pub use checks::{AcquireResult, Granted, Queued};
 pub use context::{Authorization, Client, PresentedToken, Protocol, RequestContext};
 pub use error::{ServiceError, ServiceResult};
 /// Backup files, and offline operations on them.

@@ -3,12 +3,12 @@
 //! Each fails with the codes that the manual of the HTTP API lists for its call.
 
 mod access;
-mod answers;
 mod cluster;
 mod elections;
 mod events;
 mod force;
 mod inspect;
+mod lock_report;
 mod locks;
 mod many;
 mod node;
@@ -16,8 +16,8 @@ mod overview;
 mod owners;
 mod prefixes;
 mod redis_overview;
+mod responses;
 mod sessions;
-mod survey;
 mod terraform;
 mod vitals;
 

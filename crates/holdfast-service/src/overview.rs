@@ -10,7 +10,7 @@ mod selection;
 use std::time::Duration;
 
 use holdfast_api::latest::NodeReport;
-use holdfast_core::{KeyPrefixes, NameRange, Progress, Survey, SurveyQuery};
+use holdfast_core::{KeyPrefixes, LockReport, NameRange, Progress, ReportQuery};
 use holdfast_replica::requests::Consistency;
 use holdfast_replica::start::NodeReplica;
 use holdfast_tls::Certificates;
@@ -31,7 +31,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The shared results.
 #[derive(Debug, Default)]
 pub(crate) struct Overview {
-    pub(crate) scans: Scans<(SurveyQuery, Consistency), Surveyed>,
+    pub(crate) scans: Scans<(ReportQuery, Consistency), Surveyed>,
     pub(crate) key_scans: Scans<(Vec<NameRange>, String), KeyPrefixes>,
     /// Separate scans for metrics, so that a scrape does not wait for the console.
     pub(crate) progress_scans: Scans<(), Vec<Progress>>,
@@ -41,10 +41,10 @@ pub(crate) struct Overview {
     pub(crate) nodes: watch::Sender<Vec<NodeReport>>,
 }
 
-/// A survey, with the event sequence number and time of the table snapshot that it was computed from.
+/// A lock report, with the event sequence number and time of the table snapshot that it was computed from.
 #[derive(Debug)]
 pub(crate) struct Surveyed {
-    pub(crate) survey: Survey,
+    pub(crate) lock_report: LockReport,
     pub(crate) seq: u64,
     pub(crate) at: Instant,
 }

@@ -25,7 +25,7 @@ pub use self::connection::liveness::ClientLiveness;
 pub use self::connection::unread::UnreadBytes;
 pub use self::pubsub::channels::{Subscriber, Topic};
 pub use self::run::batch::BATCH_LEN_MAX;
-pub use self::run::job::Answered;
+pub use self::run::job::Replies;
 pub use self::run::usage::KeySpaceUsage;
 pub use self::state::{RedisOptions, RedisService};
 pub use self::waiters::key_listeners::Watches;

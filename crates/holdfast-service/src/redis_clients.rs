@@ -23,14 +23,14 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use self::pollers::Pollers;
-pub(crate) use self::pollers::{Blocker, RefusedTake};
+pub(crate) use self::pollers::{Blocker, RefusedAcquire};
 use self::registries::Registries;
 pub(crate) use self::registries::{Registry, ReleaseMessage};
 pub(crate) use self::signals::{Listen, Signal};
 use self::sleepers::Sleepers;
 pub(crate) use self::sleepers::{Sleep, Sleeping};
 use crate::metrics::RedisMetrics;
-use crate::question::{Payload, Question};
+use crate::peer_query::{Payload, PeerQuery};
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
@@ -44,13 +44,13 @@ const OWNERS_MAX: usize = 100;
 pub(crate) type ListConnections = Box<dyn Fn() -> Vec<OwnerConnections> + Send + Sync>;
 
 /// The waiters of one lock, or of all.
-const WAITERS: Question<RedisClients, Option<LockName>, RedisWaiters> =
-    Question::new(&[0x7f, 0], |clients, only| by_lock(longest(clients.own_waiters(only.as_ref()))));
-const PORT: Question<RedisClients, (), PortReport> =
-    Question::new(&[0x7f, 1], |clients, ()| clients.own_port());
+const WAITERS: PeerQuery<RedisClients, Option<LockName>, RedisWaiters> =
+    PeerQuery::new(&[0x7f, 0], |clients, only| by_lock(longest(clients.own_waiters(only.as_ref()))));
+const PORT: PeerQuery<RedisClients, (), PortReport> =
+    PeerQuery::new(&[0x7f, 1], |clients, ()| clients.own_port());
 /// The number of connections whose label matches this owner.
-const CONNECTIONS: Question<RedisClients, String, u64> =
-    Question::new(&[0x7f, 2], |clients, owner| clients.own_connections_of(&owner));
+const CONNECTIONS: PeerQuery<RedisClients, String, u64> =
+    PeerQuery::new(&[0x7f, 2], |clients, owner| clients.own_connections_of(&owner));
 
 /// A member's port, and its owners with the most connections.
 type PortReport = Option<(RedisPortStatus, Vec<OwnerConnections>)>;
@@ -84,9 +84,9 @@ impl RedisClients {
     pub(crate) async fn follow_members(&self, replica: &NodeReplica) {
         loop {
             tokio::time::sleep(REFRESH_INTERVAL).await;
-            let answers = ask(replica, WAITERS, &None).await;
+            let replies = ask(replica, WAITERS, &None).await;
             let mut reported = self.reported.lock();
-            reported.extend(answers.into_iter().map(|(node, waiters)| (node, (Instant::now(), waiters))));
+            reported.extend(replies.into_iter().map(|(node, waiters)| (node, (Instant::now(), waiters))));
             reported.retain(|_, (at, _)| at.elapsed() < FORGOTTEN_AFTER);
         }
     }
@@ -130,7 +130,7 @@ impl RedisClients {
     }
 
     /// Registers the handlers for queries from other members.
-    pub(crate) fn answer_members(self: &Arc<Self>, replica: &NodeReplica) {
+    pub(crate) fn handle_member_queries(self: &Arc<Self>, replica: &NodeReplica) {
         WAITERS.serve(replica, self);
         PORT.serve(replica, self);
         CONNECTIONS.serve(replica, self);
@@ -168,11 +168,14 @@ impl fmt::Debug for RedisClients {
 /// Collects the responses that arrive in time. Members with an older version or no Redis port are omitted.
 async fn ask<Q: Payload, A: Payload>(
     replica: &NodeReplica,
-    question: Question<RedisClients, Q, A>,
+    peer_query: PeerQuery<RedisClients, Q, A>,
     argument: &Q,
 ) -> BTreeMap<u64, A> {
-    let answers = question.ask(replica, argument, TIMEOUT, &BTreeSet::new());
-    answers.filter_map(|(node, answer)| ready(answer.ok().map(|answer| (node, answer)))).collect().await
+    let replies = peer_query.ask(replica, argument, TIMEOUT, &BTreeSet::new());
+    replies
+        .filter_map(|(node, response)| ready(response.ok().map(|response| (node, response))))
+        .collect()
+        .await
 }
 
 /// The longest waits that fit into a report.

@@ -7,15 +7,15 @@ use holdfast_api::latest::{AcquireRequest, Acquisition, ErrorCode, Grant, Sessio
 use holdfast_core::{Fence, Intervention, LockName, Owner, Reason, Run, Ttl, VersionRange};
 use holdfast_service::node::{NodeOptions, StartMode};
 use holdfast_service::{
-    Acquired, AuditConfig, AuditLog, Authorization, Client, Consistency, Operation, Protocol, RequestContext,
-    Scope, Service, ServiceResult,
+    AcquireResult, AuditConfig, AuditLog, Authorization, Client, Consistency, Operation, Protocol,
+    RequestContext, Scope, Service, ServiceResult,
 };
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 struct Node {
     service: Service,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 fn key(caller: &str) -> ApiKey {
@@ -33,12 +33,13 @@ fn request(body: Value) -> ServiceResult<Acquisition> {
 impl Node {
     /// A node whose access policy has `root` and these callers. Their names begin with different letters.
     async fn start(callers: &[(&str, &str)]) -> Self {
-        let (folder, peer_listener) =
+        let (directory, peer_listener) =
             (TempDir::new().unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        let audit = AuditLog::open(1, &AuditConfig { level: None, file: Some(folder.path().join("audit")) });
+        let audit =
+            AuditLog::open(1, &AuditConfig { level: None, file: Some(directory.path().join("audit")) });
         let options = NodeOptions {
             node_id: 1,
-            data_dir: folder.path().join("data"),
+            data_dir: directory.path().join("data"),
             peer_addr: peer_listener.local_addr().unwrap().to_string(),
             peer_listener,
             client_url: "http://node.example".into(),
@@ -54,15 +55,16 @@ impl Node {
             skip_entries: Vec::new(),
             leader_priority: 0,
         };
-        let node = Self { service: Service::open(options, audit.unwrap()).await.unwrap(), folder };
+        let node = Self { service: Service::open(options, audit.unwrap()).await.unwrap(), directory };
         node.service.ready().await;
         node.apply(0, callers).await;
         node
     }
 
     async fn apply(&self, replaces: u64, callers: &[(&str, &str)]) {
-        let section =
-            |(name, rights): &(&str, &str)| format!("[{name}]\nkeys = ['{}']\n{rights}\n", key(name).hash());
+        let section = |(name, permissions): &(&str, &str)| {
+            format!("[{name}]\nkeys = ['{}']\n{permissions}\n", key(name).hash())
+        };
         let root = ("root", "admin = true\nhold = ['*']\noperate = ['*']");
         let text: String = callers.iter().chain([&root]).map(section).collect();
         self.service.apply_access(&self.context("root"), &text, replaces).await.unwrap();
@@ -77,7 +79,7 @@ impl Node {
     async fn acquire(&self, caller: &str, name: &str, body: Value) -> Result<Grant, ErrorCode> {
         let (context, lock) = (self.context(caller), lock(name));
         let acquired = self.service.acquire(&context, &lock, request(body)).await;
-        let Acquired::Granted(granted) = acquired.map_err(|error| error.code())? else {
+        let AcquireResult::Granted(granted) = acquired.map_err(|error| error.code())? else {
             panic!("it is queued")
         };
         granted.delivery.delivered();
@@ -98,7 +100,7 @@ impl Node {
     /// Stops the node. Returns the event, lock and answer of each audit line of a caller.
     async fn audited(self, caller: &str) -> Vec<Value> {
         self.service.shutdown().await;
-        let text = std::fs::read_to_string(self.folder.path().join("audit")).unwrap();
+        let text = std::fs::read_to_string(self.directory.path().join("audit")).unwrap();
         let lines = text.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
         let own = lines.filter(|line| line["caller"] == caller);
         own.map(|line| json!([line["event"], line["lock"], line["answer"]])).collect()
@@ -148,7 +150,7 @@ async fn a_queued_acquire_ends_when_it_is_granted_or_loses_its_permission() {
     let (contexts, mut waits) = (["billing", "shop"].map(|caller| node.context(caller)), Vec::new());
     for context in &contexts {
         let acquired = node.service.acquire(context, &name, request(json!({"wait_ms": 600_000}))).await;
-        let Ok(Acquired::Queued(wait)) = acquired else { panic!("it is not queued") };
+        let Ok(AcquireResult::Queued(wait)) = acquired else { panic!("it is not queued") };
         waits.push(wait);
     }
     node.apply(1, &[("billing", "read = ['a']"), ("shop", "hold = ['a']")]).await;

@@ -24,7 +24,7 @@ const CLIENT_RELOAD_INTERVAL: Duration = Duration::from_millis(250);
 pub struct Certificates(Arc<Shared>);
 
 struct Shared {
-    folder: PathBuf,
+    directory: PathBuf,
     is_node: bool,
     roles: RoleNames,
     current: Mutex<Snapshot>,
@@ -55,20 +55,20 @@ impl Certificates {
     ///
     /// # Errors
     /// A file is missing or damaged, the key does not match, or the certificate is not valid now.
-    pub fn open(folder: &Path) -> Result<Self, FolderError> {
-        Self::open_for(folder, None)
+    pub fn open(directory: &Path) -> Result<Self, FolderError> {
+        Self::open_for(directory, None)
     }
 
     /// `node` is set if this is a node's directory.
-    pub(crate) fn open_for(folder: &Path, node: Option<RoleNames>) -> Result<Self, FolderError> {
+    pub(crate) fn open_for(directory: &Path, node: Option<RoleNames>) -> Result<Self, FolderError> {
         let (is_node, roles) = (node.is_some(), node.clone().unwrap_or_default());
-        let material = validate(Files::read(folder)?, node.as_ref())?;
+        let material = validate(Files::read(directory)?, node.as_ref())?;
         let current = Mutex::new(Snapshot { generation: 0, material, revocations: Arc::default() });
         let reloading =
             Mutex::new(Reloading { read_at: Instant::now(), revoked: None, removed_cas: BTreeSet::new() });
-        let folder = folder.to_owned();
+        let directory = directory.to_owned();
         let certificates =
-            Self(Arc::new(Shared { folder, is_node, roles, current, reloading, error: Mutex::default() }));
+            Self(Arc::new(Shared { directory, is_node, roles, current, reloading, error: Mutex::default() }));
         certificates.reload()?;
         Ok(certificates)
     }
@@ -94,7 +94,7 @@ impl Certificates {
     }
 
     fn reload_material(&self, next: &mut Snapshot, reloading: &mut Reloading) -> Result<(), FolderError> {
-        let files = Files::read(&self.0.folder)?;
+        let files = Files::read(&self.0.directory)?;
         if files == next.material.files {
             return Ok(());
         }
@@ -109,7 +109,7 @@ impl Certificates {
     }
 
     fn reload_revocations(&self, next: &mut Snapshot, reloading: &mut Reloading) -> Result<(), FolderError> {
-        let file = PemFile::read(&self.0.folder, REVOKED_CRL)?;
+        let file = PemFile::read(&self.0.directory, REVOKED_CRL)?;
         if file != reloading.revoked {
             let lists = file.as_ref().map(RevocationList::all_in).transpose()?.unwrap_or_default();
             let cas = &next.material.cas;
@@ -144,7 +144,7 @@ impl Certificates {
     }
 
     fn error(&self, file: &str, problem: impl Into<String>, remedy: &'static str) -> FolderError {
-        FolderError::new(self.0.folder.join(file), problem, remedy)
+        FolderError::new(self.0.directory.join(file), problem, remedy)
     }
 
     /// Reloads a client's directory if that is due. A node has a task for it, so that no handshake waits for a disk.
@@ -167,8 +167,8 @@ impl Certificates {
     }
 
     /// The directory path, as it was passed in.
-    pub fn folder(&self) -> &Path {
-        &self.0.folder
+    pub fn directory(&self) -> &Path {
+        &self.0.directory
     }
 
     /// The identity in `tls.crt`, if the directory has that file.
@@ -237,6 +237,6 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl fmt::Debug for Certificates {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Certificates").field(&self.0.folder).finish()
+        f.debug_tuple("Certificates").field(&self.0.directory).finish()
     }
 }

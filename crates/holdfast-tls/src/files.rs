@@ -47,13 +47,14 @@ pub(crate) struct PemFile {
 
 impl PemFile {
     /// Reads a file that must exist.
-    pub(crate) fn require(folder: &Path, name: &str, remedy: &'static str) -> Result<Self, FolderError> {
-        Self::read(folder, name)?.ok_or_else(|| FolderError::new(folder.join(name), "does not exist", remedy))
+    pub(crate) fn require(directory: &Path, name: &str, remedy: &'static str) -> Result<Self, FolderError> {
+        Self::read(directory, name)?
+            .ok_or_else(|| FolderError::new(directory.join(name), "does not exist", remedy))
     }
 
     /// Reads a file that may be missing.
-    pub(crate) fn read(folder: &Path, name: &str) -> Result<Option<Self>, FolderError> {
-        let (path, mut bytes, len_max) = (folder.join(name), Vec::new(), FILE_MIB_MAX << 20);
+    pub(crate) fn read(directory: &Path, name: &str) -> Result<Option<Self>, FolderError> {
+        let (path, mut bytes, len_max) = (directory.join(name), Vec::new(), FILE_MIB_MAX << 20);
         match File::open(&path).and_then(|file| file.take(len_max + 1).read_to_end(&mut bytes)) {
             Ok(len) if len as u64 > len_max => Err(FolderError::new(
                 path,
@@ -63,7 +64,7 @@ impl PemFile {
             Ok(_) => Ok(Some(Self { path, bytes })),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => Err(FolderError::new(
-                folder,
+                directory,
                 "is not a directory",
                 "Specify the directory that contains ca.crt",
             )),
@@ -130,11 +131,12 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    pub(crate) fn read(folder: &Path) -> Result<Self, FolderError> {
-        let ca = PemFile::require(folder, CA_CRT, "Specify a directory created by `holdfast certs`")?;
-        let missing =
-            |name| FolderError::new(folder.join(name), "does not exist", "Copy tls.crt and tls.key together");
-        let own = match (PemFile::read(folder, TLS_CRT)?, PemFile::read(folder, TLS_KEY)?) {
+    pub(crate) fn read(directory: &Path) -> Result<Self, FolderError> {
+        let ca = PemFile::require(directory, CA_CRT, "Specify a directory created by `holdfast certs`")?;
+        let missing = |name| {
+            FolderError::new(directory.join(name), "does not exist", "Copy tls.crt and tls.key together")
+        };
+        let own = match (PemFile::read(directory, TLS_CRT)?, PemFile::read(directory, TLS_KEY)?) {
             (Some(certificate), Some(key)) => Some((certificate, key)),
             (None, None) => None,
             (Some(_), None) => return Err(missing(TLS_KEY)),

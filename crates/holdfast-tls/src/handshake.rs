@@ -130,7 +130,7 @@ impl Handshake {
             }
             None => alert_problem(alert).map(|(problem, remedy)| (problem.to_owned(), remedy))?,
         };
-        let path = self.0.certificates.folder().join(TLS_CRT);
+        let path = self.0.certificates.directory().join(TLS_CRT);
         Some(format!("{REFUSED_OURS} ({}: {}): it {problem}. {remedy}", path.display(), chain[0]))
     }
 }

@@ -52,8 +52,8 @@ impl NodeTls {
     ///
     /// # Errors
     /// If [`Certificates::open`] fails, or `tls.crt` is not a node's certificate of a CA in `ca.crt`.
-    pub fn open(folder: &Path, mode: TlsMode, roles: RoleNames) -> Result<Self, FolderError> {
-        Ok(Self { certificates: Certificates::open_for(folder, Some(roles))?, mode })
+    pub fn open(directory: &Path, mode: TlsMode, roles: RoleNames) -> Result<Self, FolderError> {
+        Ok(Self { certificates: Certificates::open_for(directory, Some(roles))?, mode })
     }
 
     /// Whether plaintext connections are also accepted.
@@ -109,7 +109,7 @@ impl PartialEq for NodeTls {
     fn eq(&self, other: &Self) -> bool {
         self.mode == other.mode
             && self.certificates.roles() == other.certificates.roles()
-            && self.certificates().folder() == other.certificates().folder()
+            && self.certificates().directory() == other.certificates().directory()
     }
 }
 

@@ -36,8 +36,8 @@ pub(crate) struct RevocationList {
 
 impl RevocationList {
     /// The lists in a directory's `revoked.crl`, if it has one.
-    pub(crate) fn read(folder: &Path) -> Result<Vec<Self>, FolderError> {
-        PemFile::read(folder, REVOKED_CRL)?.as_ref().map_or(Ok(Vec::new()), Self::all_in)
+    pub(crate) fn read(directory: &Path) -> Result<Vec<Self>, FolderError> {
+        PemFile::read(directory, REVOKED_CRL)?.as_ref().map_or(Ok(Vec::new()), Self::all_in)
     }
 
     /// CAs publish their lists as PEM or as DER.

@@ -26,16 +26,16 @@ struct Ca(TempDir, Authority);
 
 impl Ca {
     fn new() -> Self {
-        let folder = TempDir::new().unwrap();
-        let authority = Authority::create(folder.path(), Validity::days(100)).unwrap();
-        Self(folder, authority)
+        let directory = TempDir::new().unwrap();
+        let authority = Authority::create(directory.path(), Validity::days(100)).unwrap();
+        Self(directory, authority)
     }
 
     fn issue_for(&self, subject: Result<Subject, InvalidSubject>, validity: Validity) -> PathBuf {
         let subject = subject.unwrap();
-        let folder = self.0.path().join(subject.name());
-        self.1.issue(&subject, validity, &folder).unwrap();
-        folder
+        let directory = self.0.path().join(subject.name());
+        self.1.issue(&subject, validity, &directory).unwrap();
+        directory
     }
 
     fn issue(&self, subject: Result<Subject, InvalidSubject>) -> PathBuf {
@@ -56,20 +56,20 @@ impl Ca {
         let read = |name| fs::read_to_string(self.0.path().join(name)).unwrap();
         let ca_key = rcgen::KeyPair::from_pem(&read(CA_KEY)).unwrap();
         let issuer = rcgen::Issuer::from_ca_cert_pem(&read(CA_CRT), ca_key).unwrap();
-        let (key, folder) = (rcgen::KeyPair::generate().unwrap(), self.node(host));
+        let (key, directory) = (rcgen::KeyPair::generate().unwrap(), self.node(host));
         let certificate = rcgen::CertificateParams::new([host.to_owned()]).unwrap().signed_by(&key, &issuer);
-        fs::write(folder.join(TLS_CRT), certificate.unwrap().pem()).unwrap();
-        fs::write(folder.join(TLS_KEY), key.serialize_pem()).unwrap();
-        folder
+        fs::write(directory.join(TLS_CRT), certificate.unwrap().pem()).unwrap();
+        fs::write(directory.join(TLS_KEY), key.serialize_pem()).unwrap();
+        directory
     }
 }
 
-fn node(folder: &Path) -> NodeTls {
-    NodeTls::open(folder, TlsMode::Only, RoleNames::default()).unwrap()
+fn node(directory: &Path) -> NodeTls {
+    NodeTls::open(directory, TlsMode::Only, RoleNames::default()).unwrap()
 }
 
-fn client(folder: &Path) -> ClientConfig {
-    Certificates::open(folder).unwrap().client_config()
+fn client(directory: &Path) -> ClientConfig {
+    Certificates::open(directory).unwrap().client_config()
 }
 
 /// Presents `certificate` and signs with `key`, without checking that they match.
@@ -117,9 +117,9 @@ fn transfer(from: &mut Connection, to: &mut Connection) -> Result<(), rustls::Er
     Ok(())
 }
 
-/// Connects to a node with the client certificate in `folder`. Returns the accepted certificate, or the error message.
-fn connect(folder: &Path, node: &NodeTls) -> Result<AcceptedCertificate, String> {
-    connect_with(client(folder), node)
+/// Connects to a node with the client certificate in `directory`. Returns the accepted certificate, or the error message.
+fn connect(directory: &Path, node: &NodeTls) -> Result<AcceptedCertificate, String> {
+    connect_with(client(directory), node)
 }
 
 fn connect_with(client: ClientConfig, node: &NodeTls) -> Result<AcceptedCertificate, String> {
@@ -140,13 +140,14 @@ fn assert_fails<T>(result: Result<T, impl ToString>, expected: &str) {
 fn the_client_port_learns_role_and_name_and_needs_no_certificate() {
     let ca = Ca::new();
     let n1 = node(&ca.node("n1"));
-    for (folder, expected) in [
+    for (directory, expected) in [
         (ca.issue(Subject::client("billing")), Some((Role::Client, "billing"))),
         (ca.issue(Subject::operator("olga")), Some((Role::Operator, "olga"))),
         (ca.node("n2"), Some((Role::Node, "n2"))),
         (ca.0.path().to_owned(), None),
     ] {
-        let identity = n1.identity_of(&handshake(client(&folder), "localhost", n1.server_config()).unwrap());
+        let identity =
+            n1.identity_of(&handshake(client(&directory), "localhost", n1.server_config()).unwrap());
         assert_eq!(identity.as_ref().map(|identity| (identity.role, identity.name.as_str())), expected);
     }
 }
@@ -169,11 +170,11 @@ fn a_client_checks_the_host_name_and_the_ca() {
 fn both_sides_of_a_peer_connection_accept_only_a_valid_node() {
     let (ca, other) = (Ca::new(), Ca::new());
     let revoked = [ca.node("stolen"), ca.node("lost")];
-    revoked.iter().for_each(|folder| drop(ca.1.revoke(folder).unwrap()));
+    revoked.iter().for_each(|directory| drop(ca.1.revoke(directory).unwrap()));
     let (n1, n2) = (node(&ca.node("n1")), ca.node("n2"));
     handshake(node(&n2).peer_client_config(), "any.host", n1.peer_server_config()).unwrap();
     assert_fails(handshake(probe_client_config(), "n1", n1.peer_server_config()), "no certificate");
-    let whole = |folder: &Path| unchecked(folder, folder);
+    let whole = |directory: &Path| unchecked(directory, directory);
     for (shown, expected) in [
         (whole(&ca.issue(Subject::client("node"))), "is not a node's"),
         (whole(&ca.issue(Subject::operator("olga"))), "is not a node's"),
@@ -199,14 +200,14 @@ fn patterns_give_roles_only_to_certificates_that_declare_none() {
     let patterns = |text: &str| vec![text.parse().unwrap()];
     let roles = RoleNames { peers: patterns("*.nodes.example"), operators: patterns("olga.example") };
     let n1 = NodeTls::open(&ca.foreign("a.nodes.example"), TlsMode::Only, roles).unwrap();
-    for (folder, role) in [
+    for (directory, role) in [
         (ca.foreign("b.nodes.example"), Role::Node),
         (ca.foreign("olga.example"), Role::Operator),
         (ca.foreign("web.example"), Role::Client),
         (ca.issue(Subject::client("c.nodes.example")), Role::Client),
     ] {
-        let connection = handshake(client(&folder), "a.nodes.example", n1.server_config()).unwrap();
-        assert_eq!(n1.identity_of(&connection).unwrap().role, role, "{folder:?}");
+        let connection = handshake(client(&directory), "a.nodes.example", n1.server_config()).unwrap();
+        assert_eq!(n1.identity_of(&connection).unwrap().role, role, "{directory:?}");
     }
 }
 
@@ -229,9 +230,9 @@ fn a_star_stays_within_one_label_or_segment() {
 #[test]
 fn a_broken_file_is_named_and_changes_nothing() {
     let (ca, other) = (Ca::new(), Ca::new());
-    let read = |folder: &Path, name| fs::read(folder.join(name)).unwrap();
-    let (folder, n2) = (ca.node("n1"), ca.node("n2"));
-    let n1 = node(&folder);
+    let read = |directory: &Path, name| fs::read(directory.join(name)).unwrap();
+    let (directory, n2) = (ca.node("n1"), ca.node("n2"));
+    let n1 = node(&directory);
     for (file, content, expected) in [
         (TLS_CRT, Vec::new(), "tls.crt is empty"),
         (TLS_CRT, read(&n2, TLS_CRT)[..200].to_vec(), "tls.crt is damaged"),
@@ -249,7 +250,7 @@ fn a_broken_file_is_named_and_changes_nothing() {
         ca.node("n1");
         assert_eq!((n1.certificates().reload(), n1.certificates().reload_error()), (Ok(true), None));
         assert_eq!(n1.certificates().reload(), Ok(false));
-        fs::write(folder.join(file), content).unwrap();
+        fs::write(directory.join(file), content).unwrap();
         assert_fails(n1.certificates().reload(), expected);
         assert!(n1.certificates().reload_error().is_some());
         handshake(client(&n2), "n1", n1.server_config()).unwrap();
@@ -259,7 +260,7 @@ fn a_broken_file_is_named_and_changes_nothing() {
 #[test]
 fn a_node_rejects_a_directory_without_a_node_certificate() {
     let ca = Ca::new();
-    let open = |folder: &Path| NodeTls::open(folder, TlsMode::Both, RoleNames::default());
+    let open = |directory: &Path| NodeTls::open(directory, TlsMode::Both, RoleNames::default());
     assert_fails(open(&ca.issue(Subject::client("billing"))), "of the client \"billing\", not of a node");
     assert_fails(open(ca.0.path()), "has no tls.crt");
     assert_fails(open(&ca.0.path().join(CA_CRT)), "is not a directory");
@@ -274,7 +275,7 @@ fn two_cas_saved_on_windows_are_both_trusted_after_a_reload() {
     assert!(handshake(dialler.clone(), "n2", n2.peer_server_config()).is_err());
     let both = [&old, &new].map(|ca| fs::read_to_string(ca.0.path().join(CA_CRT)).unwrap()).join("\n");
     for certificates in [n1.certificates(), n2.certificates()] {
-        fs::write(certificates.folder().join(CA_CRT), format!("\u{feff}{}", both.replace('\n', "\r\n")))
+        fs::write(certificates.directory().join(CA_CRT), format!("\u{feff}{}", both.replace('\n', "\r\n")))
             .unwrap();
         certificates.reload().unwrap();
     }
@@ -284,9 +285,9 @@ fn two_cas_saved_on_windows_are_both_trusted_after_a_reload() {
 #[test]
 fn a_client_picks_up_a_replaced_certificate_automatically() {
     let ca = Ca::new();
-    let (n1, folder) = (node(&ca.node("n1")), ca.issue(Subject::client("before")));
-    let (config, start) = (Arc::new(client(&folder)), std::time::Instant::now());
-    ca.1.issue(&Subject::client("after").unwrap(), Validity::days(1), &folder).unwrap();
+    let (n1, directory) = (node(&ca.node("n1")), ca.issue(Subject::client("before")));
+    let (config, start) = (Arc::new(client(&directory)), std::time::Instant::now());
+    ca.1.issue(&Subject::client("after").unwrap(), Validity::days(1), &directory).unwrap();
     while n1.identity_of(&handshake(config.clone(), "n1", n1.server_config()).unwrap()).unwrap().name
         != "after"
     {
@@ -313,17 +314,17 @@ fn a_ca_inspects_only_its_own_certificates_and_is_never_overwritten() {
 fn mutated_files_never_panic_and_never_change_the_identity() {
     let (ca, mut random) = (Ca::new(), StdRng::seed_from_u64(1));
     ca.1.revoke(&ca.node("stolen")).unwrap();
-    let folder = ca.node("n1");
-    let certificates = node(&folder).certificates().clone();
+    let directory = ca.node("n1");
+    let certificates = node(&directory).certificates().clone();
     let identity = certificates.identity();
     for name in [CA_CRT, TLS_CRT, TLS_KEY, REVOKED_CRL].repeat(100) {
-        let original = fs::read(folder.join(name)).unwrap();
+        let original = fs::read(directory.join(name)).unwrap();
         let mut mutated = original.clone();
         mutated[random.random_range(0..original.len())] = random.random_range(b'+'..=b'z');
-        fs::write(folder.join(name), mutated).unwrap();
+        fs::write(directory.join(name), mutated).unwrap();
         let _ = certificates.reload();
         assert_eq!(certificates.identity(), identity);
-        fs::write(folder.join(name), original).unwrap();
+        fs::write(directory.join(name), original).unwrap();
     }
 }
 

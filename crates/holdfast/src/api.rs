@@ -21,7 +21,7 @@ use crate::process::runtime;
 const ACCESS_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Makes the call, and prints the response or returns the failure.
-pub(crate) fn answer<T, U: DeserializeOwned>(
+pub(crate) fn response<T, U: DeserializeOwned>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
     text: impl Fn(&U) -> String,
@@ -29,7 +29,7 @@ pub(crate) fn answer<T, U: DeserializeOwned>(
     call(future, how, text)?.map_err(|error| Failure::of_call(&error))
 }
 
-/// Like [`answer`], for a read that has `--stale`.
+/// Like [`response`], for a read that has `--stale`.
 pub(crate) fn read<T, U: DeserializeOwned>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
@@ -58,8 +58,8 @@ pub(crate) fn call<T, U: DeserializeOwned>(
     text: impl Fn(&U) -> String,
 ) -> Result<Result<(), CallError>, Failure> {
     match runtime::for_client()?.block_on(future) {
-        Ok(answer) if how.json => output::bytes_and_newline(&answer.json)?,
-        Ok(answer) => output::line(&text(&answer.parse().map_err(|error| Failure::of_call(&error))?))?,
+        Ok(response) if how.json => output::bytes_and_newline(&response.json)?,
+        Ok(response) => output::line(&text(&response.parse().map_err(|error| Failure::of_call(&error))?))?,
         Err(error) => {
             if let (CallError::Refused(refusal), true) = (&error, how.json) {
                 output::bytes_and_newline(&refusal.json)?;

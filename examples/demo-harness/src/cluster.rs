@@ -52,7 +52,7 @@ impl Cluster {
     pub async fn start(harness: &mut Harness) -> Result<Self, DemoError> {
         let mut command = Command::new(program()?);
         command.args(["--log-level", "error", "dev", "--nodes", "3", "--base-port", "0", "--data-dir"]);
-        command.arg(harness.folder().join("cluster"));
+        command.arg(harness.directory().join("cluster"));
         let worker = harness.start("cluster", command)?;
         harness.line(&worker, "ready").await?;
         let lines = harness.output().filter(|output| output.is_by(&worker));
@@ -84,7 +84,7 @@ impl Cluster {
         let words = line.split_whitespace().skip(1).take_while(|word| *word != "#");
         let mut command = Command::new(program);
         command.args(words.map(|word| if word.starts_with("http://") { endpoints.as_str() } else { word }));
-        command.current_dir(harness.folder());
+        command.current_dir(harness.directory());
         harness.start("readme", command)
     }
 
@@ -113,11 +113,11 @@ fn program() -> Result<PathBuf, DemoError> {
         return Ok(std::path::absolute(program)?);
     }
     let file = format!("holdfast{}", std::env::consts::EXE_SUFFIX);
-    let mut folder = std::env::current_exe()?;
-    folder.pop();
-    if folder.ends_with("deps") {
-        folder.pop();
+    let mut directory = std::env::current_exe()?;
+    directory.pop();
+    if directory.ends_with("deps") {
+        directory.pop();
     }
-    let program = folder.join(file);
+    let program = directory.join(file);
     if program.is_file() { Ok(program) } else { Err(DemoError::NoProgram(program)) }
 }

@@ -68,7 +68,7 @@ pub struct Harness {
     closed: Vec<usize>,
     sender: mpsc::Sender<OutputEvent>,
     receiver: mpsc::Receiver<OutputEvent>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Harness {
@@ -78,7 +78,7 @@ impl Harness {
     /// The directory cannot be created.
     pub fn open() -> Result<Self, DemoError> {
         let (sender, receiver) = mpsc::channel(CHANNEL_CAPACITY);
-        let folder = tempfile::Builder::new().prefix("holdfast-demo-").tempdir()?;
+        let directory = tempfile::Builder::new().prefix("holdfast-demo-").tempdir()?;
         let (output, closed, credentials) = Default::default();
         Ok(Self {
             transcript: Transcript::begin(),
@@ -88,13 +88,13 @@ impl Harness {
             closed,
             sender,
             receiver,
-            folder,
+            directory,
         })
     }
 
     /// The demo's temporary directory.
-    pub fn folder(&self) -> &Path {
-        self.folder.path()
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
     }
 
     /// Starts a worker and collects its standard output and standard error.

@@ -51,8 +51,8 @@ mod tests {
 
     #[test]
     fn a_stale_fence_is_rejected() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("decisions.db");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("decisions.db");
         let (mut old, mut new) = (Decisions::open(&file).unwrap(), Decisions::open(&file).unwrap());
         assert!(old.decide(4, "old").unwrap());
         assert!(new.decide(6, "new").unwrap());

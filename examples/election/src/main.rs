@@ -105,7 +105,7 @@ async fn lead(leadership: &Leadership, decisions: &mut Decisions, owner: &str) -
 }
 
 async fn demo(harness: &mut Harness, endpoints: &[String]) -> Result<(), DemoError> {
-    let db = harness.folder().join("decisions.db");
+    let db = harness.directory().join("decisions.db");
     harness
         .transcript
         .chapter("Three workers elect a leader. When it crashes or resigns, another takes over.");

@@ -10,7 +10,7 @@ fn instance(harness: &mut Harness, cluster: &Cluster, name: &str) -> Worker {
     let mut command = Command::new(env!("CARGO_BIN_EXE_invoices"));
     command.args(["run-once", "--endpoints", &cluster.endpoints().join(","), "--month", "2026-11"]);
     command.args(["--owner", name, "--ttl", "1s", "--customers", "6", "--work", "500ms", "--db"]);
-    command.arg(harness.folder().join("invoices.db"));
+    command.arg(harness.directory().join("invoices.db"));
     harness.start(name, command).unwrap()
 }
 

@@ -25,8 +25,8 @@ macro_rules! both_stores_promise {
             $(
                 #[test]
                 fn $promise() {
-                    let folder = tempfile::tempdir().unwrap();
-                    super::$promise(folder.path().join("invoices.db").to_str().unwrap());
+                    let directory = tempfile::tempdir().unwrap();
+                    super::$promise(directory.path().join("invoices.db").to_str().unwrap());
                 }
             )*
         }

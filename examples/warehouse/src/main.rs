@@ -113,7 +113,7 @@ async fn acquire_with_retries(client: &Client, args: &SyncArgs) -> Result<Option
 }
 
 async fn demo(harness: &mut Harness, endpoints: &[String]) -> Result<(), DemoError> {
-    let db = harness.folder().join("stock.db");
+    let db = harness.directory().join("stock.db");
     harness.transcript.chapter("Two workers receive the same event, which adds 40 bolts to the stock.");
     let mut workers = Vec::new();
     for name in ["worker-1", "worker-2"] {

@@ -114,8 +114,8 @@ mod tests {
 
     #[test]
     fn a_repeated_event_changes_nothing() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("stock.db");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("stock.db");
         let (mut one, mut two) = (Stock::open(&file).unwrap(), Stock::open(&file).unwrap());
         let delivery = event("evt-1", &[("bolts", 40), ("nuts", -3)]);
         assert_eq!(one.apply(&delivery).unwrap(), Applied::Now);
@@ -126,8 +126,8 @@ mod tests {
 
     #[test]
     fn concurrent_deliveries_apply_an_event_once() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("stock.db");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("stock.db");
         let start = std::sync::Barrier::new(4);
         let bring = || {
             let mut stock = Stock::open(&file).unwrap();

@@ -15,7 +15,7 @@ const CLIENT: &str = "/usr/bin/mariadb";
 pub struct PrivateMariadb {
     // Declared first, so that the server stops before its directory is removed.
     server: Server,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl PrivateMariadb {
@@ -25,11 +25,11 @@ impl PrivateMariadb {
         if !test_support::require(is_installed, "MariaDB") {
             return None;
         }
-        let folder = server::folder("my-");
-        let data = format!("--datadir={}", folder.path().join("data").display());
+        let directory = server::directory("my-");
+        let data = format!("--datadir={}", directory.path().join("data").display());
         let quick = "--innodb-flush-log-at-trx-commit=0";
         // A starting server deletes all temporary tables that it finds, also those of another server.
-        let temporary = format!("--tmpdir={}", folder.path().display());
+        let temporary = format!("--tmpdir={}", directory.path().display());
         let mut install = server::unprivileged(Path::new(INSTALL));
         install.args([
             "--no-defaults",
@@ -43,10 +43,10 @@ impl PrivateMariadb {
 
         let mut command = server::unprivileged(Path::new(SERVER));
         command.args(["--no-defaults", &data, &temporary, quick, "--skip-networking"]);
-        command.arg(format!("--socket={}", socket(&folder).display()));
-        command.arg(format!("--pid-file={}", folder.path().join("pid").display()));
-        let server = Server::start(&mut command, folder.path(), libc::SIGTERM);
-        let mut mariadb = Self { server, folder };
+        command.arg(format!("--socket={}", socket(&directory).display()));
+        command.arg(format!("--pid-file={}", directory.path().join("pid").display()));
+        let server = Server::start(&mut command, directory.path(), libc::SIGTERM);
+        let mut mariadb = Self { server, directory };
         let mut look = mariadb.client("mysql");
         look.args(["-e", "SELECT 1"]).stdout(Stdio::null()).stderr(Stdio::null());
         mariadb.server.serves(|| match look.status().unwrap().success() {
@@ -63,18 +63,18 @@ impl PrivateMariadb {
 
     /// The path of the server's Unix socket.
     pub fn socket(&self) -> PathBuf {
-        socket(&self.folder)
+        socket(&self.directory)
     }
 
     /// The command line client, as root of the server.
     pub fn client(&self, database: &str) -> Command {
         let mut command = Command::new(CLIENT);
         command.args(["--no-defaults", "--user=root", "--default-character-set=utf8mb4"]);
-        command.arg(format!("--socket={}", socket(&self.folder).display())).arg(database);
+        command.arg(format!("--socket={}", socket(&self.directory).display())).arg(database);
         command
     }
 }
 
-fn socket(folder: &TempDir) -> PathBuf {
-    folder.path().join("socket")
+fn socket(directory: &TempDir) -> PathBuf {
+    directory.path().join("socket")
 }

@@ -19,7 +19,7 @@ impl PrivatePgbouncer {
     /// Starts a pool. If PgBouncer is not installed, reports a skip and returns `None`, or fails with `CI=true`.
     pub fn start(upstream: &PrivatePostgres) -> Option<Self> {
         let program = test_support::require_program("pgbouncer")?;
-        let directory = server::folder("pb-");
+        let directory = server::directory("pb-");
         let settings = format!(
             "[databases]\n* = host={} user=tests\n\
              [pgbouncer]\nunix_socket_dir = {}\nlisten_port = 5432\nauth_type = any\n\

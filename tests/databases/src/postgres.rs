@@ -17,7 +17,7 @@ const DEBIAN_VERSIONS: &str = "/usr/lib/postgresql";
 pub struct PrivatePostgres {
     // Declared first, so that the server stops before its directory is removed.
     server: Server,
-    folder: TempDir,
+    directory: TempDir,
     programs: PathBuf,
 }
 
@@ -26,31 +26,31 @@ impl PrivatePostgres {
     pub fn start() -> Option<Self> {
         let programs = installed();
         let programs = test_support::require(programs.is_some(), "PostgreSQL").then_some(programs?)?;
-        let folder = server::folder("pg-");
-        let data = folder.path().join("data");
+        let directory = server::directory("pg-");
+        let data = directory.path().join("data");
         let mut initdb = server::unprivileged(&programs.join("initdb"));
         initdb.args(["--no-sync", "--auth=trust", "--username=tests", "--encoding=UTF8", "--locale=C"]);
         server::run(initdb.arg("-D").arg(&data));
 
-        Some(Self { server: launch(&programs, folder.path()), folder, programs })
+        Some(Self { server: launch(&programs, directory.path()), directory, programs })
     }
 
     /// Restarts the server with this 64-bit id for its next transaction. Freeze all rows first, with `VACUUM FREEZE`.
     pub fn restart_at_transaction(&mut self, id: u64) {
         self.server.stop();
         let (epoch, xid) = ((id >> 32).to_string(), id & 0xFFFF_FFFF);
-        let data = self.folder.path().join("data");
+        let data = self.directory.path().join("data");
         let mut reset = server::unprivileged(&self.programs.join("pg_resetwal"));
         server::run(reset.args(["-e", &epoch, "-x", &xid.to_string(), "-u", &xid.to_string()]).arg(&data));
         // The server needs the segment of the commit log that covers the new id.
         let segment = data.join(format!("pg_xact/{:04X}", xid >> 20));
         server::run(server::unprivileged(Path::new("truncate")).arg("--size=256K").arg(segment));
-        self.server = launch(&self.programs, self.folder.path());
+        self.server = launch(&self.programs, self.directory.path());
     }
 
     /// The directory of the server's Unix socket.
     pub fn socket_directory(&self) -> &Path {
-        self.folder.path()
+        self.directory.path()
     }
 
     /// A client program of the server's version, such as `psql` or `pg_dump`.
@@ -62,9 +62,9 @@ impl PrivatePostgres {
     pub fn new_database(&self, name: &str) -> String {
         // PostgreSQL cuts names at 63 bytes, silently.
         let name = &name[..name.len().min(60)];
-        let mut client = Client::connect(&url(self.folder.path(), "postgres"), NoTls).unwrap();
+        let mut client = Client::connect(&url(self.directory.path(), "postgres"), NoTls).unwrap();
         client.batch_execute(&format!("CREATE DATABASE {name}")).unwrap();
-        url(self.folder.path(), name)
+        url(self.directory.path(), name)
     }
 }
 

@@ -14,12 +14,12 @@ const NOBODY: u32 = 65_534;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Creates a server's directory. Its path is short, because a Unix socket path is limited to 107 bytes.
-pub(crate) fn folder(prefix: &str) -> TempDir {
-    let folder = tempfile::Builder::new().prefix(prefix).tempdir().unwrap();
+pub(crate) fn directory(prefix: &str) -> TempDir {
+    let directory = tempfile::Builder::new().prefix(prefix).tempdir().unwrap();
     if is_root() {
-        chown(folder.path(), Some(NOBODY), Some(NOBODY)).unwrap();
+        chown(directory.path(), Some(NOBODY), Some(NOBODY)).unwrap();
     }
-    folder
+    directory
 }
 
 /// Builds a command that does not run as root.
@@ -49,8 +49,8 @@ pub(crate) struct Server {
 
 impl Server {
     /// Starts the server, which logs to a file in its directory.
-    pub(crate) fn start(command: &mut Command, folder: &Path, end: libc::c_int) -> Self {
-        let log = folder.join("server.log");
+    pub(crate) fn start(command: &mut Command, directory: &Path, end: libc::c_int) -> Self {
+        let log = directory.join("server.log");
         let file = fs::File::create(&log).unwrap();
         command.stdout(file.try_clone().unwrap()).stderr(file);
         Self { process: command.spawn().unwrap(), end, log }

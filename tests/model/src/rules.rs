@@ -21,9 +21,9 @@ use std::sync::Arc;
 
 use holdfast_core::keys::Key;
 use holdfast_core::{
-    AccessPolicy, Acquire, Answer, AttemptKey, Batch, Caller, Cause, ClusterId, ClusterTime, ClusterVersion,
-    Event, EventKind, Fence, Grant, HoldOptions, Intervention, LockName, LockTable, Metadata, NodeId, Op,
-    Origin, Outcome, OwnedPrefixes, Owner, Rejection, SessionId, Share, Slots, StorageId, Ttl,
+    AccessPolicy, Acquire, AttemptKey, Batch, Caller, Cause, ClusterId, ClusterTime, ClusterVersion,
+    CommandOutput, Event, EventKind, Fence, Grant, HoldOptions, Intervention, LockName, LockTable, Metadata,
+    NodeId, Op, Origin, Outcome, OwnedPrefixes, Owner, Rejection, SessionId, Share, Slots, StorageId, Ttl,
 };
 
 use crate::rules::keys::StoredKey;
@@ -104,7 +104,7 @@ pub struct Model {
     /// The limits of the semaphores in use.
     pub(crate) limits: Vec<(LockName, u32)>,
     pub(crate) nodes: Vec<Node>,
-    folders: Vec<(NodeId, StorageId)>,
+    directories: Vec<(NodeId, StorageId)>,
     /// The tombstones of attempts at several locks.
     pub(crate) ends_of_many: Vec<(AttemptKey, Cause, Option<Fence>, u64)>,
     pub(crate) delays: Vec<Delay>,
@@ -127,7 +127,10 @@ impl Model {
             cluster: table.cluster(),
             version: table.version(),
             fence: table.last_fence(),
-            folders: members.into_iter().filter_map(|node| Some((node, table.storage_of(node)?))).collect(),
+            directories: members
+                .into_iter()
+                .filter_map(|node| Some((node, table.storage_of(node)?)))
+                .collect(),
             ..Self::default()
         }
     }
@@ -159,7 +162,7 @@ impl Model {
             Op::Release { key, .. } => self.release(key, false),
             Op::Abandon { key, origin, .. } => {
                 self.abandon(key, *origin);
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
             Op::AcquireMany(new) => self.acquire_many(new),
             Op::RenewMany { key, named, ttl } => {
@@ -172,8 +175,8 @@ impl Model {
             }
             Op::ForceRelease { .. } | Op::ForceLeave { .. } => self.intervene(op),
             Op::ForceEndSession { id, last_ticket, by } => self.force_end_session(*id, *last_ticket, by),
-            Op::Reopen { .. } | Op::CountRefusals(_) | Op::NoteTraffic(_) | Op::NoteReach(_) => {
-                Ok(Answer::Done)
+            Op::AdvanceFences { .. } | Op::CountRefusals(_) | Op::NoteTraffic(_) | Op::NoteReach(_) => {
+                Ok(CommandOutput::Done)
             }
             Op::ChangeUpstream(change) => self.change_upstream(change),
             Op::RecordWallClock { unix_ms } => self.record_wall_clock(*unix_ms),
@@ -186,7 +189,7 @@ impl Model {
                     self.version = *to;
                     self.number_permits();
                 }
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
             Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
             Op::SetPrefixes { replaces, prefixes, fences_above } => {
@@ -201,18 +204,18 @@ impl Model {
             Op::Unclaim { lock, fence } => self.unclaim(lock, *fence),
             Op::NodeHeartbeat { node, boot } => {
                 self.node_heartbeat(*node, *boot);
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
             Op::Register { node, storage } => {
-                if self.folder(*node).is_none() {
-                    self.folders.push((*node, *storage));
+                if self.directory(*node).is_none() {
+                    self.directories.push((*node, *storage));
                 }
-                let is_its_own = self.folder(*node) == Some(*storage);
-                if is_its_own { Ok(Answer::Done) } else { Err(Rejection::ForeignStorage) }
+                let is_its_own = self.directory(*node) == Some(*storage);
+                if is_its_own { Ok(CommandOutput::Done) } else { Err(Rejection::ForeignStorage) }
             }
-            Op::Found { cluster } => {
+            Op::InitClusterId { cluster } => {
                 self.cluster = self.cluster.or(Some(*cluster));
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
         }
     }
@@ -319,8 +322,8 @@ impl Model {
         present.iter().map(|(_, waiter)| (*waiter, since(waiter))).collect()
     }
 
-    pub(crate) fn folder(&self, node: NodeId) -> Option<StorageId> {
-        self.folders.iter().find(|(id, _)| *id == node).map(|(_, folder)| *folder)
+    pub(crate) fn directory(&self, node: NodeId) -> Option<StorageId> {
+        self.directories.iter().find(|(id, _)| *id == node).map(|(_, directory)| *directory)
     }
 }
 

@@ -23,7 +23,7 @@ use holdfast_core::{
     AttemptKey, Caller, CallerName, HoldOptions, LockName, Metadata, Owner, Quota, Rejection, Run,
     SessionKey, SessionRef, Share, Ttl, Wait,
 };
-use holdfast_replica::requests::{Attempt, CallFailure, Replica, Unanswered, WaitOutcome};
+use holdfast_replica::requests::{Attempt, CallFailure, Replica, RequestError, WaitOutcome};
 use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
 use tokio::sync::oneshot;
 
@@ -171,7 +171,7 @@ pub(crate) struct Client {
 /// The client's timeout, in addition to the requested wait.
 const CALL_TIMEOUT: Duration = Duration::from_secs(6);
 /// Every node must respond within the requested wait plus this time, regardless of faults.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
+const RESPONSE_WITHIN: Duration = Duration::from_secs(5);
 
 /// A request in flight.
 struct Call {
@@ -273,7 +273,7 @@ impl Client {
     {
         let (me, node, network) = (self.id, call.node, self.network.clone());
         let (replicas, failures) = (self.replicas.clone(), self.failures.clone());
-        let limit = call.wait + ANSWERED_WITHIN;
+        let limit = call.wait + RESPONSE_WITHIN;
         let replica = move || replicas.lock().expect("one thread").get(&node).cloned();
         let asked = async {
             if !network.cross(me, node).await {
@@ -286,7 +286,7 @@ impl Client {
                 tokio::select! {
                     biased;
                     _ = hung_up => {}
-                    answer = future => { let _ = tell.send(answer); } // The client may have given up.
+                    response = future => { let _ = tell.send(response); } // The client may have given up.
                     () = awake_for(limit) => {
                         let what = format!("node {node} has not answered client {me} within {limit:?}");
                         failures.lock().expect("one thread").push(Violation::new("nodes answer in time", what));
@@ -295,7 +295,7 @@ impl Client {
             });
             let mut connection =
                 Connection { network: network.clone(), client: me, node, hang_up: Some(hang_up) };
-            let answer = told.await.map_err(|_| NoReply::Lost)?;
+            let response = told.await.map_err(|_| NoReply::Lost)?;
             if let Some(hang_up) = connection.hang_up.take() {
                 let _ = hang_up.send(()); // The answer is already in flight.
             }
@@ -310,7 +310,7 @@ impl Client {
                     drop(late.await); // The duplicate's response is discarded.
                 });
             }
-            Ok(answer)
+            Ok(response)
         };
         SimRuntime::timeout(patience, Box::pin(asked)).await.unwrap_or(Err(NoReply::Lost))
     }
@@ -429,19 +429,19 @@ async fn pause_ms(ms: u64) {
     SimRuntime::sleep(Duration::from_millis(ms)).await;
 }
 
-fn result_of_acquire<G>(answer: Reply<WaitOutcome<G>>, told: impl FnOnce(G) -> CallResult) -> CallResult {
-    result_of(answer, |acquired| match acquired {
+fn result_of_acquire<G>(response: Reply<WaitOutcome<G>>, told: impl FnOnce(G) -> CallResult) -> CallResult {
+    result_of(response, |acquired| match acquired {
         WaitOutcome::Granted(grant) => told(grant),
         WaitOutcome::WaitTimeout => CallResult::WaitTimeout,
         WaitOutcome::Ended(rejection) => CallResult::Refused(rejection),
     })
 }
 
-fn result_of<T>(answer: Reply<T>, told: impl FnOnce(T) -> CallResult) -> CallResult {
-    match answer {
+fn result_of<T>(response: Reply<T>, told: impl FnOnce(T) -> CallResult) -> CallResult {
+    match response {
         Err(NoReply::Lost) => CallResult::Unknown,
         Err(NoReply::NotConnected) => CallResult::NotDone,
-        Ok(Ok(answer)) => told(answer),
+        Ok(Ok(response)) => told(response),
         Ok(Err(CallFailure::Rejected(rejection))) => {
             if rejection == Rejection::LeaseForced {
                 saw("a forced holder got lease_forced");
@@ -451,9 +451,9 @@ fn result_of<T>(answer: Reply<T>, told: impl FnOnce(T) -> CallResult) -> CallRes
             }
             CallResult::Refused(rejection)
         }
-        Ok(Err(CallFailure::Unanswered(Unanswered::UnknownOutcome(_)))) => CallResult::Unknown,
-        Ok(Err(CallFailure::Unanswered(why))) => {
-            if matches!(why, Unanswered::NoSpace(_)) {
+        Ok(Err(CallFailure::RequestError(RequestError::UnknownOutcome(_)))) => CallResult::Unknown,
+        Ok(Err(CallFailure::RequestError(why))) => {
+            if matches!(why, RequestError::NoSpace(_)) {
                 saw("a node refused new attempts on a full disk");
             }
             CallResult::NotDone

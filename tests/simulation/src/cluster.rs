@@ -9,7 +9,7 @@ use holdfast_replica::network::Peering;
 use holdfast_replica::requests::CheckKind;
 use holdfast_replica::runtime::env::NodeId;
 use holdfast_replica::runtime::{Housekeeping, Timing};
-use holdfast_replica::start::{Directory, OpenFolder, ReplicaParts};
+use holdfast_replica::start::{DataDir, KnownPeers, ReplicaParts};
 use holdfast_replica::storage::disk::{DiskStats, MemoryDisk};
 use holdfast_replica::storage::log::LogLimits;
 use holdfast_replica::storage::node_store::MemoryNodeStore;
@@ -35,12 +35,12 @@ pub(super) const FIRST_CLIENT: u64 = 1_000;
 
 /// A node's data directory. Clones share its content.
 #[derive(Clone)]
-pub(super) struct Folder {
+pub(super) struct Directory {
     pub(super) memory: Arc<MemoryDisk>,
     pub(super) store: Arc<MemoryNodeStore>,
 }
 
-impl Folder {
+impl Directory {
     pub(super) fn new() -> Self {
         Self { memory: Arc::default(), store: Arc::new(MemoryNodeStore::new()) }
     }
@@ -48,7 +48,7 @@ impl Folder {
 
 /// The state that survives a node's process.
 struct Hardware {
-    folder: Folder,
+    directory: Directory,
     condition: DiskHealth,
     /// The node's configured initial members. `None` means all nodes of the run.
     list: Option<BTreeSet<NodeId>>,
@@ -58,7 +58,7 @@ struct Hardware {
 
 impl Hardware {
     fn new() -> Self {
-        Self { folder: Folder::new(), condition: DiskHealth::default(), list: None, copy: None }
+        Self { directory: Directory::new(), condition: DiskHealth::default(), list: None, copy: None }
     }
 }
 
@@ -172,7 +172,7 @@ impl World {
             down.2 = executor::now();
         }
         let hardware = &self.hardware[&node];
-        let Folder { memory, store } = hardware.folder.clone();
+        let Directory { memory, store } = hardware.directory.clone();
         let disk = Arc::new(SimDisk::new(node, memory, hardware.condition.clone(), self.triggers.clone()));
         let (network, replicas, failures) =
             (self.network.clone(), self.replicas.clone(), self.failures.clone());
@@ -191,28 +191,21 @@ impl World {
                 }
             };
             let limits = LogLimits { segment_bytes: tuning.segment_bytes, cache_bytes: 4_000 };
-            let folder = match OpenFolder::open_with::<SimRuntime>(
-                disk,
-                store,
-                node,
-                supported_versions,
-                limits,
-            )
-            .await
-            {
-                Ok(folder) => folder,
-                Err(error) => return fail(error.to_string()),
-            };
-            if folder.trimmed.is_some() {
+            let directory =
+                match DataDir::open_with::<SimRuntime>(disk, store, node, supported_versions, limits).await {
+                    Ok(directory) => directory,
+                    Err(error) => return fail(error.to_string()),
+                };
+            if directory.trimmed.is_some() {
                 saw("a torn tail trimmed");
             }
-            let identity = Arc::new(folder.peer_identity("simulated"));
-            let directory = Directory::<SimRuntime>::new(&folder);
-            let peering = Peering::new(identity.clone(), Arc::new(directory.clone()));
+            let identity = Arc::new(directory.peer_identity("simulated"));
+            let known_peers = KnownPeers::<SimRuntime>::new(&directory);
+            let peering = Peering::new(identity.clone(), Arc::new(known_peers.clone()));
             let parts = ReplicaParts {
                 metric_prefixes: Arc::default(),
                 skip_entries: Vec::new(),
-                folder,
+                directory,
                 transport: Arc::new(SimTransport { node, network: network.clone() }),
                 lost_peers: network.lost_peers(node),
                 initial_cluster,
@@ -232,7 +225,7 @@ impl World {
             };
             match SimReplica::start(parts).await {
                 Ok(replica) => {
-                    directory.follow(&replica);
+                    known_peers.follow(&replica);
                     network.register(node, peering, replica.service());
                     let followed = replica.clone();
                     executor::spawn_on(node, async move { followed.update_identity(&identity).await });
@@ -265,20 +258,20 @@ impl World {
         self.hardware.insert(node, Hardware { list: hardware.list, ..Hardware::new() });
     }
 
-    pub(super) fn folder(&self, node: NodeId) -> Folder {
-        self.hardware[&node].folder.clone()
+    pub(super) fn directory(&self, node: NodeId) -> Directory {
+        self.hardware[&node].directory.clone()
     }
 
     /// Gives a stopped node another data directory, and returns the one that it had.
-    pub(super) fn replace_folder(&mut self, node: NodeId, folder: Folder) -> Folder {
-        self.network.with(|links| *links.folder_changes.entry(node).or_default() += 1);
-        std::mem::replace(&mut self.hardware.get_mut(&node).expect("the machine exists").folder, folder)
+    pub(super) fn replace_directory(&mut self, node: NodeId, directory: Directory) -> Directory {
+        self.network.with(|links| *links.directory_changes.entry(node).or_default() += 1);
+        std::mem::replace(&mut self.hardware.get_mut(&node).expect("the machine exists").directory, directory)
     }
 
     /// The operator copies the node's disk.
     pub(super) fn copy_disk(&mut self, node: NodeId) {
         if let Some(hardware) = self.hardware.get_mut(&node) {
-            hardware.copy = Some(Arc::new(hardware.folder.memory.copy()));
+            hardware.copy = Some(Arc::new(hardware.directory.memory.copy()));
         }
     }
 
@@ -286,7 +279,7 @@ impl World {
     pub(super) fn set_back(&mut self, node: NodeId) -> bool {
         let Some(hardware) = self.hardware.get_mut(&node) else { return false };
         let Some(copy) = &hardware.copy else { return false };
-        hardware.folder = Folder { memory: Arc::new(copy.copy()), ..Folder::new() };
+        hardware.directory = Directory { memory: Arc::new(copy.copy()), ..Directory::new() };
         self.has_rolled_back = true;
         true
     }
@@ -332,10 +325,10 @@ impl World {
         let replica = self.replicas.lock().expect("one thread").remove(&node);
         executor::kill(node);
         drop(replica);
-        self.hardware[&node].folder.memory.reopen();
+        self.hardware[&node].directory.memory.reopen();
         self.condition(node).forget_failed_sync();
         if power {
-            self.hardware[&node].folder.memory.crash(|unsynced| {
+            self.hardware[&node].directory.memory.crash(|unsynced| {
                 usize::try_from(below(unsynced as u64 + 1)).expect("no more than there was")
             });
         }

@@ -1,7 +1,7 @@
 //! Scripted scenarios that random runs seldom reach.
 
 use holdfast_core::{Cause, EventKind, Rejection, command};
-use holdfast_replica::requests::{CallFailure, Consistency, Unanswered, WaitOutcome};
+use holdfast_replica::requests::{CallFailure, Consistency, RequestError, WaitOutcome};
 
 use super::executor::{self, MS};
 use super::faults::{DiskFault, Fault, Target};
@@ -82,7 +82,7 @@ fn a_discarded_entry_is_never_reported_as_not_applied_and_takes_effect_at_most_o
     };
     match told.now().unwrap() {
         Ok(WaitOutcome::Granted(_)) => assert_eq!(grants(&scenario), 1),
-        Err(CallFailure::Unanswered(Unanswered::UnknownOutcome(_))) => assert!(grants(&scenario) <= 1),
+        Err(CallFailure::RequestError(RequestError::UnknownOutcome(_))) => assert!(grants(&scenario) <= 1),
         other => panic!("nobody may say so: {other:?}"),
     }
     assert_eq!(scenario.end(), []);
@@ -103,7 +103,7 @@ fn a_partitioned_leader_fails_renewals_in_bounded_time() {
         scenario.run_until("an answer", |_| told.at().is_some());
         let took = told.at().unwrap() - asked_at;
         assert!(took <= 4_600 * MS, "it was answered after {} ms", took / MS);
-        assert!(matches!(told.now(), Some(Err(CallFailure::Unanswered(_)))), "{:?}", told.now());
+        assert!(matches!(told.now(), Some(Err(CallFailure::RequestError(_)))), "{:?}", told.now());
     }
     assert_eq!(scenario.end(), []);
 }
@@ -304,7 +304,7 @@ fn an_entry_whose_fsync_failed_survives_a_restart_and_a_later_power_cut() {
         });
     };
     scenario.run_ms(3_000);
-    scenario.world.folder(1).memory.fail_next_sync();
+    scenario.world.directory(1).memory.fail_next_sync();
     drop(scenario.acquire(1, 1, 60_000, 0));
     scenario.run_until("the node stops", |scenario| scenario.world.replica(1).is_none());
     // The page cache still has the entry, and the disk does not.

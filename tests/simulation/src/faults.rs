@@ -255,7 +255,7 @@ impl World {
             }
             Fault::FailedSync { who, restart_ms, power_cut_ms } => {
                 for node in self.resolve(&who, there) {
-                    self.folder(node).memory.fail_next_sync();
+                    self.directory(node).memory.fail_next_sync();
                     let crash = |power| Fault::Crash { who: Target::Node(node), power, back_ms: 0 };
                     self.later(restart_ms, crash(false));
                     self.later(restart_ms + power_cut_ms, crash(true));
@@ -287,7 +287,7 @@ impl World {
                 self.crash(node, false);
             }
             self.condition(node).heal();
-            self.folder(node).memory.reopen(); // Cancels a pending fsync failure.
+            self.directory(node).memory.reopen(); // Cancels a pending fsync failure.
             self.start(node);
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use holdfast_core::{Answer, Batch, Event, EventKind, LockTable, Op, Outcome, Share};
+use holdfast_core::{Batch, CommandOutput, Event, EventKind, LockTable, Op, Outcome, Share};
 use holdfast_replica::raft::{OnApplied, StateChange};
 use holdfast_replica::runtime::env::NodeId;
 
@@ -228,7 +228,7 @@ fn show_op(op: &Op) -> String {
         Op::HandOver { lock, key, to } => format!("hand over {} {key:?} to {to}", lock.as_str()),
         Op::NodeHeartbeat { .. }
         | Op::Register { .. }
-        | Op::Found { .. }
+        | Op::InitClusterId { .. }
         | Op::SetLimit { .. }
         | Op::AcquireMany(_)
         | Op::RenewMany { .. }
@@ -239,7 +239,7 @@ fn show_op(op: &Op) -> String {
         | Op::ForceRelease { .. }
         | Op::ForceLeave { .. }
         | Op::RecordWallClock { .. }
-        | Op::Reopen { .. }
+        | Op::AdvanceFences { .. }
         | Op::SetAccess { .. }
         | Op::ForceEndSession { .. }
         | Op::CountRefusals(_)
@@ -270,8 +270,8 @@ fn show_share(op: &Op) -> String {
 
 fn show_outcome(outcome: &Outcome) -> String {
     match outcome {
-        Ok(Answer::Granted(grant)) => format!("granted fence {}", grant.fence),
-        Ok(answer) => format!("{answer:?}"),
+        Ok(CommandOutput::Granted(grant)) => format!("granted fence {}", grant.fence),
+        Ok(response) => format!("{response:?}"),
         Err(rejection) => format!("{rejection}"),
     }
 }

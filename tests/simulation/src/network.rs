@@ -39,7 +39,7 @@ pub(crate) struct Links {
     /// The times at which forwarded requests were duplicated.
     pub(crate) doubled: Vec<Nanos>,
     /// How often each node was given another data directory.
-    pub(crate) folder_changes: BTreeMap<NodeId, u64>,
+    pub(crate) directory_changes: BTreeMap<NodeId, u64>,
     services: BTreeMap<NodeId, Arc<dyn PeerService>>,
     /// The handshake state of each running node.
     peerings: BTreeMap<NodeId, Peering>,
@@ -110,11 +110,11 @@ async fn serve(service: Arc<dyn PeerService>, inbox: Shared<Inbox>) {
             arrival
         };
         let Some(Arrival { from, kind, body, tell }) = arrival else { return };
-        let mut answer = service.serve(from, kind, body);
-        match futures_util::poll!(&mut answer) {
-            std::task::Poll::Ready(answer) => drop(tell.send(answer)),
+        let mut response = service.serve(from, kind, body);
+        match futures_util::poll!(&mut response) {
+            std::task::Poll::Ready(response) => drop(tell.send(response)),
             std::task::Poll::Pending => executor::spawn_on(executor::running_on(), async move {
-                let _ = tell.send(answer.await); // The caller may have given up.
+                let _ = tell.send(response.await); // The caller may have given up.
             }),
         }
     }
@@ -293,8 +293,8 @@ impl Network {
         kind: CallKind,
         body: Bytes,
     ) -> Option<Bytes> {
-        let folder = || self.with(|links| links.folder_changes.get(&from).copied());
-        let senders_folder = folder();
+        let directory = || self.with(|links| links.directory_changes.get(&from).copied());
+        let senders_directory = directory();
         if !self.arrive(from, to, at).await && !self.retransmit(from, to, lane).await {
             return self.time_out(lane).await;
         }
@@ -306,12 +306,12 @@ impl Network {
         if arrived.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
             executor::yield_now().await;
         }
-        let answered = match kind {
+        let responded = match kind {
             CallKind::Vote => Some(TriggerPoint::VoteGiven),
             _ => has_entries(kind, &body).then_some(TriggerPoint::EntriesAcknowledged),
         };
         // A message in flight cannot use the handshake of a later process that has another data directory.
-        if folder() != senders_folder || !self.shakes_hands(from, to, lane) {
+        if directory() != senders_directory || !self.shakes_hands(from, to, lane) {
             return None;
         }
         let service = self.service(to)?;
@@ -326,14 +326,14 @@ impl Network {
             true => executor::spawn_on(to, serve(service, inbox)),
             false => drop(inbox), // Holding the inbox across the await would keep it alive after its node dies.
         }
-        let answer = told.await.ok()?; // A node that dies resets its connections.
-        if answered.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
+        let response = told.await.ok()?; // A node that dies resets its connections.
+        if responded.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
             executor::yield_now().await;
         }
         if !self.cross(to, from).await && !self.retransmit(to, from, lane).await {
             return self.time_out(lane).await;
         }
-        Some(answer)
+        Some(response)
     }
 }
 
@@ -385,9 +385,9 @@ impl Transport for SimTransport {
         });
         async move {
             match SimRuntime::timeout(timeout, told).await {
-                Ok(Ok(Some(answer))) => Ok(answer),
-                Ok(_) => Err(CallError::NoAnswer("the connection was reset".into())),
-                Err(_) => Err(CallError::NoAnswer("timed out".into())),
+                Ok(Ok(Some(response))) => Ok(response),
+                Ok(_) => Err(CallError::NoResponse("the connection was reset".into())),
+                Err(_) => Err(CallError::NoResponse("timed out".into())),
             }
         }
         .boxed()

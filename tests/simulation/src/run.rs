@@ -129,7 +129,7 @@ fn run(plan: &Plan) -> Report {
             keys.lock().expect("one thread").unfinished += 1;
             executor::spawn_on(
                 id,
-                world.client(id).count_while_moving(keys.clone(), old.clone(), faults_end),
+                world.client(id).count_while_migrating(keys.clone(), old.clone(), faults_end),
             );
         } else {
             executor::spawn_on(id, world.client(id).run(*workload, plan.lock_kinds(), faults_end));

@@ -95,8 +95,8 @@ impl Scenario {
         let told = Arc::new(Mutex::new(None));
         let (tell, future) = (told.clone(), call(self.replica(node)));
         executor::spawn_on(node, async move {
-            let answer = future.await;
-            *tell.lock().unwrap() = Some((answer, executor::now()));
+            let response = future.await;
+            *tell.lock().unwrap() = Some((response, executor::now()));
         });
         PendingReply(told)
     }

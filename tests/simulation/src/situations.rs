@@ -6,7 +6,7 @@ mod watching;
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, LockName, Op, Share};
+use holdfast_core::{AttemptKey, Cause, CommandOutput, Event, EventKind, LockName, Op, Share};
 
 use super::coverage::saw;
 use super::invariants::attempts::{Requested, wanted};
@@ -42,7 +42,7 @@ pub(crate) fn note(journal: &Journal, watchers: &[Watching]) {
             }
         }
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
-            let is_granted = matches!(outcome, Ok(Answer::Granted(_) | Answer::GrantedMany(_)));
+            let is_granted = matches!(outcome, Ok(CommandOutput::Granted(_) | CommandOutput::GrantedMany(_)));
             let is_old = |wanted: Requested<'_>| !entry.events.iter().any(|event| event.key == wanted.key);
             if is_granted && wanted(op).any(is_old) {
                 saw("a retry answered from memory");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_core::ClusterVersion;
 use holdfast_core::keys::{Change, Draft, Effect, End, Found, KEY_BYTES_DEFAULT, Key, Step, Value};
 use holdfast_core::upstream::{Fingerprint, Phase, Server, Transition};
-use holdfast_replica::requests::{CallFailure, Consistency, KeyCall, Replica, TransactFailure, Unanswered};
+use holdfast_replica::requests::{CallFailure, Consistency, KeyCall, Replica, RequestError, TransactFailure};
 
 use crate::coverage::saw;
 use crate::executor::{below, one_in, true_sleep};
@@ -33,8 +33,8 @@ impl OldRedis {
         if stage.phase.is_local() {
             return serve_locally(replica, action).await;
         }
-        let result = self.call(|content| answer(&mut content.increments, action)).await;
-        if replica.confirm_forwarded(stage.tenure).await == Ok(true) {
+        let result = self.call(|content| respond(&mut content.increments, action)).await;
+        if replica.confirm_forwarded(stage.migration_epoch).await == Ok(true) {
             return result;
         }
         saw("an answer of the upstream was withheld");
@@ -116,7 +116,7 @@ async fn step(replica: &Replica<SimRuntime>, revision: u64, transition: Transiti
 
 async fn serve_locally(replica: &Replica<SimRuntime>, action: &KeyAction) -> KeyResult {
     let run = |mut draft: Draft| {
-        let result = answer(&mut increments(&mut draft), action);
+        let result = respond(&mut increments(&mut draft), action);
         if let KeyAction::Increment { token } = action {
             draft.apply(push(token)).expect("the list is short");
         }
@@ -124,14 +124,14 @@ async fn serve_locally(replica: &Replica<SimRuntime>, action: &KeyAction) -> Key
     };
     match replica.transact(&KeyCall::new(Default::default(), 0), run).await {
         Ok(result) => result,
-        Err(TransactFailure::Failed(CallFailure::Unanswered(Unanswered::UnknownOutcome(_)))) => {
+        Err(TransactFailure::Failed(CallFailure::RequestError(RequestError::UnknownOutcome(_)))) => {
             KeyResult::Unknown
         }
         Err(_) => KeyResult::NotDone,
     }
 }
 
-fn answer(increments: &mut Vec<String>, action: &KeyAction) -> KeyResult {
+fn respond(increments: &mut Vec<String>, action: &KeyAction) -> KeyResult {
     let KeyAction::Increment { token } = action else { return KeyResult::Increments(increments.clone()) };
     increments.push(token.clone());
     KeyResult::Count(increments.len())

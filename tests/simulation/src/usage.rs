@@ -55,10 +55,10 @@ impl UsageCheck {
         let absent = waiting - listed.values().map(|usage| usage.waits).sum::<u64>();
         listed.into_iter().find_map(|(caller, listed)| {
             let (counted, limit) = (table.usage(caller?), self.limits.get(caller?));
-            let is_right = (counted.holds, counted.sessions) == (listed.holds, listed.sessions)
+            let is_correct = (counted.holds, counted.sessions) == (listed.holds, listed.sessions)
                 && (listed.waits..=listed.waits + absent).contains(&counted.waits)
                 && limit.is_none_or(|limit| listed.holds <= *limit);
-            (!is_right).then(|| {
+            (!is_correct).then(|| {
                 format!("{caller:?} has {listed:?}, is counted with {counted:?}, may hold {limit:?}")
             })
         })

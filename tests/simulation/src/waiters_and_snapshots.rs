@@ -3,7 +3,7 @@
 use holdfast_core::command;
 use std::time::Duration;
 
-use holdfast_replica::requests::{CallFailure, Unanswered, WaitOutcome};
+use holdfast_replica::requests::{CallFailure, RequestError, WaitOutcome};
 use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
 
 use super::faults::{Fault, Target};
@@ -29,8 +29,9 @@ fn a_wait_whose_end_was_skipped_by_a_snapshot_fails_with_an_unknown_outcome() {
     leave_behind(&mut scenario, follower);
     scenario.inject(Fault::HealLinks);
     scenario.run_until("an answer", |_| reply.at().is_some());
-    let missed = Unanswered::UnknownOutcome("this node fell behind and missed the result of the wait".into());
-    assert_eq!(reply.now().unwrap().unwrap_err(), CallFailure::Unanswered(missed));
+    let missed =
+        RequestError::UnknownOutcome("this node fell behind and missed the result of the wait".into());
+    assert_eq!(reply.now().unwrap().unwrap_err(), CallFailure::RequestError(missed));
     assert_eq!(scenario.end(), []);
 }
 

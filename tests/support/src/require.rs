@@ -24,8 +24,8 @@ pub fn require(is_there: bool, what: &str) -> bool {
 #[must_use]
 pub fn require_program(name: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let folders = env::split_paths(&path).chain(["/usr/local/bin".into(), "/usr/sbin".into()]);
-    let found = folders.map(|folder| folder.join(name)).find(|path| path.is_file());
+    let directories = env::split_paths(&path).chain(["/usr/local/bin".into(), "/usr/sbin".into()]);
+    let found = directories.map(|directory| directory.join(name)).find(|path| path.is_file());
     require(found.is_some(), name).then_some(found?)
 }
 

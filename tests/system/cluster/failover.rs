@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_tests::{Attempt, Client, Cluster, NoAnswer, PATIENCE, RetryingClient, eventually};
+use holdfast_tests::{Attempt, Client, Cluster, NoResponse, PATIENCE, RetryingClient, eventually};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
 
@@ -105,7 +105,7 @@ async fn queue_up(cluster: &Cluster, leader: u64, order: &Order) -> (Vec<Waiting
 /// A client that gives up when its node dies.
 async fn wait_once(client: Client, attempt: Attempt) {
     let reply = client.acquire(&attempt).await;
-    assert!(matches!(reply, Err(NoAnswer::Broken(_))), "its node was killed: {reply:?}");
+    assert!(matches!(reply, Err(NoResponse::Broken(_))), "its node was killed: {reply:?}");
 }
 
 /// A client that reconnects with its token, records its grant and releases the lock.

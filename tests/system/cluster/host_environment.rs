@@ -16,8 +16,8 @@ use tokio::process::Command;
 use tokio::task::JoinSet;
 
 /// Writes a shell wrapper that runs `before` and then executes the node, with `redirected` appended.
-fn wrapped(folder: &Path, before: &str, redirected: &str) -> PathBuf {
-    let path = folder.join("wrapped");
+fn wrapped(directory: &Path, before: &str, redirected: &str) -> PathBuf {
+    let path = directory.join("wrapped");
     let script = format!("#!/bin/sh\n{before}\nexec '{}' \"$@\" {redirected}\n", holdfast().display());
     fs::write(&path, script).unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).unwrap();
@@ -27,7 +27,7 @@ fn wrapped(folder: &Path, before: &str, redirected: &str) -> PathBuf {
 /// A cluster of one whose node was started by [`wrapped`].
 async fn lone_node(setup: Setup, before: &str, redirected: &str) -> Cluster {
     let cluster = setup.make();
-    cluster.node(1).start_with(&wrapped(cluster.folder(), before, redirected));
+    cluster.node(1).start_with(&wrapped(cluster.directory(), before, redirected));
     cluster.node(1).ready(PATIENCE).await;
     cluster
 }
@@ -56,7 +56,7 @@ async fn short_requests_are_served_however_many_clients_wait() {
             while client
                 .acquire(&Attempt::at("db").wait_ms(600_000))
                 .await
-                .is_ok_and(|answer| !answer.is_ok())
+                .is_ok_and(|response| !response.is_ok())
             {
                 holdfast_tests::let_pass(Duration::from_secs(1)).await; // As `Retry-After` says.
             }
@@ -84,7 +84,7 @@ async fn short_requests_are_served_however_many_clients_wait() {
 async fn log_rotation_signals_do_not_stop_a_node() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(1);
-    let log = cluster.folder().join("node-1.log");
+    let log = cluster.directory().join("node-1.log");
     for (signal, number) in [(Signal::Hangup, 1), (Signal::User1, 10), (Signal::User2, 12)] {
         fs::write(&log, "").unwrap(); // As `copytruncate` of logrotate does.
         node.signal(signal);
@@ -116,8 +116,8 @@ fn with_trace_log() -> Setup {
 }
 
 /// Creates a pipe and opens its read end.
-fn pipe(folder: &Path) -> (PathBuf, File) {
-    let path = folder.join("log");
+fn pipe(directory: &Path) -> (PathBuf, File) {
+    let path = directory.join("log");
     assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
     let reader = OpenOptions::new().read(true).custom_flags(libc::O_NONBLOCK).open(&path).unwrap();
     (path, reader)
@@ -125,16 +125,16 @@ fn pipe(folder: &Path) -> (PathBuf, File) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_blocked_log_pipe_stalls_neither_calls_nor_shutdown() {
-    let folder = TempDir::with_prefix("holdfast-test-").unwrap();
-    let (path, _never_read) = pipe(folder.path());
+    let directory = TempDir::with_prefix("holdfast-test-").unwrap();
+    let (path, _never_read) = pipe(directory.path());
     let cluster = lone_node(with_trace_log(), "", &format!("2>'{}'", path.display())).await;
     serves_without_its_log(&cluster).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_broken_log_pipe_does_not_stop_a_node() {
-    let folder = TempDir::with_prefix("holdfast-test-").unwrap();
-    let (path, reader) = pipe(folder.path());
+    let directory = TempDir::with_prefix("holdfast-test-").unwrap();
+    let (path, reader) = pipe(directory.path());
     let cluster = lone_node(with_trace_log(), "", &format!("2>'{}'", path.display())).await;
     drop(reader);
     serves_without_its_log(&cluster).await;
@@ -166,7 +166,7 @@ async fn run(endpoints: &str, args: &[&str]) -> Output {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_works_on_ipv6_alone() {
-    let folder = TempDir::with_prefix("holdfast-test-").unwrap();
+    let directory = TempDir::with_prefix("holdfast-test-").unwrap();
     let port = || test_support::reserve_port(Ipv6Addr::LOCALHOST);
     let addresses: Vec<_> = (0..3).map(|_| Addresses { client: port(), peer: port() }).collect();
     let members: Vec<_> = addresses.iter().zip(1..).map(|(at, id)| format!("{id}={}", at.peer)).collect();
@@ -175,7 +175,7 @@ async fn a_cluster_works_on_ipv6_alone() {
         .iter()
         .zip(1..)
         .map(|(at, id)| {
-            let path = |ending: &str| folder.path().join(format!("{id}{ending}"));
+            let path = |ending: &str| directory.path().join(format!("{id}{ending}"));
             Node::new(id, *at, path(""), path(".log"), args.clone())
         })
         .collect();

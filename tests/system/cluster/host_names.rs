@@ -43,7 +43,7 @@ fn initial_cluster(hosts: impl IntoIterator<Item = impl ToString>) -> String {
 
 /// Adds a node to `cluster` without starting it.
 fn add_node(cluster: &mut Cluster, id: u64, ip: Ipv4Addr, args: Vec<String>) {
-    let path = |suffix: &str| cluster.folder().join(format!("node-{id}{suffix}"));
+    let path = |suffix: &str| cluster.directory().join(format!("node-{id}{suffix}"));
     cluster.adopt(Node::new(id, addresses_at(ip), path(""), path(".log"), args));
 }
 

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use holdfast_tests::{
-    Answer, Attempt, Client, Cluster, NoAnswer, PATIENCE, RetryingClient, Signal, eventually, let_pass,
+    Attempt, Client, Cluster, NoResponse, PATIENCE, Response, RetryingClient, Signal, eventually, let_pass,
     median,
 };
 use tokio::task::JoinSet;
@@ -30,9 +30,9 @@ async fn a_terminated_leader_hands_over_and_responds_to_requests_in_flight() {
         assert!(cluster.node(leader).exited(PATIENCE).await.success(), "the leader ends with status 0");
         for last in in_flight.join_all().await {
             match last {
-                Ok(answer) => assert!(matches!(answer.status, 200 | 409 | 503 | 504), "{answer:?}"),
+                Ok(response) => assert!(matches!(response.status, 200 | 409 | 503 | 504), "{response:?}"),
                 // The node may close an idle connection while the next request is on its way. It never reads that one.
-                Err(unanswered) => assert_eq!(others.lock(&unanswered).await.held_fence(), None),
+                Err(request_error) => assert_eq!(others.lock(&request_error).await.held_fence(), None),
             }
         }
         assert_eq!(others.lock(&lock).await.held_fence(), Some(fence));
@@ -44,7 +44,7 @@ async fn a_terminated_leader_hands_over_and_responds_to_requests_in_flight() {
 }
 
 /// A client's last answer, or the lock whose acquire got none.
-type LastCall = Result<Answer, String>;
+type LastCall = Result<Response, String>;
 
 /// Clients that wait at the leader, and clients that acquire there without a pause.
 async fn requests_in_flight(cluster: &Cluster, leader: u64, lock: &str) -> JoinSet<LastCall> {
@@ -75,10 +75,10 @@ async fn acquire_until_refused(client: Client, prefix: String) -> LastCall {
     loop {
         let lock = format!("{prefix}-{number}");
         match client.acquire(&Attempt::at(&lock).ttl_ms(600_000)).await {
-            Ok(answer) if answer.is_ok() => number += 1,
-            Ok(answer) => return Ok(answer),
-            Err(NoAnswer::Broken(_)) => return Err(lock),
-            Err(NoAnswer::Silent(span)) => panic!("no answer for {span:?}"),
+            Ok(response) if response.is_ok() => number += 1,
+            Ok(response) => return Ok(response),
+            Err(NoResponse::Broken(_)) => return Err(lock),
+            Err(NoResponse::Silent(span)) => panic!("no answer for {span:?}"),
         }
     }
 }
@@ -105,14 +105,14 @@ async fn a_leader_paused_beyond_a_lease_gives_no_stale_success() {
     assert!(granted.fence() > fence);
     cluster.node(frozen).resume();
 
-    for answer in late.join_all().await {
+    for response in late.join_all().await {
         // The response must be a rejection or the new state, never the old state.
-        let is_true = match answer.status {
-            200 => answer.held_fence() == Some(granted.fence()),
-            409 => answer.code() == "lease_expired",
+        let is_true = match response.status {
+            200 => response.held_fence() == Some(granted.fence()),
+            409 => response.code() == "lease_expired",
             _ => false,
         };
-        assert!(is_true, "{answer:?}");
+        assert!(is_true, "{response:?}");
     }
     cluster.ready().await;
     for id in cluster.ids() {
@@ -124,7 +124,7 @@ async fn a_leader_paused_beyond_a_lease_gives_no_stale_success() {
 }
 
 /// Sends requests that stay in the frozen node's sockets until it resumes.
-fn call_paused_node(client: &Client, first: &Attempt) -> JoinSet<Answer> {
+fn call_paused_node(client: &Client, first: &Attempt) -> JoinSet<Response> {
     const EACH: usize = 5;
     let mut calls = JoinSet::new();
     for _ in 0..EACH {

@@ -7,7 +7,7 @@ mod load;
 mod moving;
 mod removal;
 
-use holdfast_tests::{Answer, Cluster, ClusterView, Node, PATIENCE, Reply, eventually};
+use holdfast_tests::{Cluster, ClusterView, Node, PATIENCE, Reply, Response, eventually};
 use serde_json::json;
 
 /// Asks a node to remove a member.
@@ -16,7 +16,7 @@ async fn remove(cluster: &Cluster, through: u64, id: u64) -> Reply {
 }
 
 /// Requests a leadership transfer.
-async fn transfer(cluster: &Cluster, through: u64, to: u64) -> Answer {
+async fn transfer(cluster: &Cluster, through: u64, to: u64) -> Response {
     let reply = cluster.client(through).post("/v1/cluster/transfer", &json!({ "to": to }), PATIENCE).await;
     reply.expect("the node runs")
 }

@@ -74,7 +74,7 @@ async fn empty_nodes_do_not_bootstrap_while_a_member_is_down() {
 async fn a_repeated_restore_does_not_outvote_newer_state() {
     let old = Cluster::start(1).await;
     old.client(1).acquire(&Attempt::at("old").ttl_ms(LONG_MS)).await.unwrap().ok();
-    let file = old.folder().join("backup");
+    let file = old.directory().join("backup");
     json_output(&back_up(old.client(1).url(), &file));
     old.kill_all();
     let cluster = Setup::nodes(3).make();
@@ -107,7 +107,7 @@ async fn an_older_copy_of_a_data_directory_is_refused() {
     let leader = cluster.leader().await;
     let moved = cluster.node(cluster.others(leader)[0]);
     moved.terminate().await;
-    let left_behind = cluster.folder().join("left-behind");
+    let left_behind = cluster.directory().join("left-behind");
     test_support::copy_dir(moved.data_dir(), &left_behind);
     moved.start();
     moved.ready(PATIENCE).await;
@@ -132,7 +132,7 @@ async fn a_refused_data_directory_stays_refused_until_it_is_recovered() {
     let reverted = cluster.node(others[1]);
     absent.kill();
     reverted.kill();
-    let copy = cluster.folder().join("copy");
+    let copy = cluster.directory().join("copy");
     test_support::copy_dir(reverted.data_dir(), &copy);
     reverted.start();
     reverted.ready(PATIENCE).await;
@@ -152,9 +152,9 @@ async fn a_refused_data_directory_stays_refused_until_it_is_recovered() {
     assert!(reverted.log().contains("has permanently refused this data directory"), "{}", reverted.log());
 
     absent.kill();
-    let folder = reverted.data_dir().to_str().unwrap();
+    let directory = reverted.data_dir().to_str().unwrap();
     let id = reverted.id().to_string();
-    json_output(&run(&["recover", "--data-dir", folder, "--node-id", &id, "--json", "--yes"]));
+    json_output(&run(&["recover", "--data-dir", directory, "--node-id", &id, "--json", "--yes"]));
     reverted.start();
     reverted.ready(PATIENCE).await;
     assert!(reverted.client().acquire(&Attempt::at("payouts")).await.unwrap().ok().fence() > fence);
@@ -166,9 +166,9 @@ async fn a_split_brain_degrades_both_clusters() {
     let old_id = cluster.cluster_id(1).await;
     cluster.kill_all();
     let node = cluster.node(1);
-    let folder = node.data_dir().to_str().unwrap();
+    let directory = node.data_dir().to_str().unwrap();
     let recovered =
-        json_output(&run(&["recover", "--data-dir", folder, "--node-id", "1", "--json", "--yes"]));
+        json_output(&run(&["recover", "--data-dir", directory, "--node-id", "1", "--json", "--yes"]));
     let new_id = recovered["cluster_id"].as_str().unwrap();
     cluster.start_all();
     node.ready(PATIENCE).await;

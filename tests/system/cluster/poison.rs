@@ -4,7 +4,7 @@ use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
 use holdfast_core::{
-    AttemptKey, Item, LockList, LockName, Owner, Place, Share, Ttl, VersionRange, Wait, command,
+    AttemptKey, AttemptRef, Item, LockList, LockName, Owner, Share, Ttl, VersionRange, Wait, command,
 };
 use holdfast_replica::leader::Promotion;
 use holdfast_replica::requests::{self, Consistency, ManyAttempt};
@@ -68,7 +68,7 @@ async fn propose_poison(replica: NodeReplica) {
     let lock = LockName::new("poison").unwrap();
     hold(&replica, &lock, key).await;
     let items = LockList::new(vec![Item {
-        place: Place { lock: LockName::new("kept").unwrap(), key },
+        place: AttemptRef { lock: LockName::new("kept").unwrap(), key },
         share: Share::Exclusive,
     }])
     .unwrap();
@@ -149,7 +149,7 @@ async fn skip_poison_entry(cluster: &Cluster, kept: &Attempt, fence: u64) {
     drop(nodes);
 
     let is_kept =
-        async || cluster.client(1).renew(kept).await.is_ok_and(|answer| answer.body["fence"] == fence);
+        async || cluster.client(1).renew(kept).await.is_ok_and(|response| response.body["fence"] == fence);
     // Node 3 may have proposed the command more than once.
     let (nodes, list) = loop {
         let list = advice(cluster).unwrap();

@@ -3,7 +3,7 @@
 use std::process::Output;
 
 use bytes::Bytes;
-use holdfast_tests::{Answer, Attempt, Cluster, PATIENCE, Setup, eventually, holdfast, new_token};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, Response, Setup, eventually, holdfast, new_token};
 use hyper::Method;
 use serde_json::json;
 use tokio::process::Command;
@@ -18,15 +18,20 @@ fn example(number: usize) -> &'static str {
 async fn shell(script: &str, main: &Cluster, billing: &Cluster) -> Output {
     let path = format!("{}:{}", holdfast().parent().unwrap().display(), std::env::var("PATH").unwrap());
     let mut command = Command::new("sh");
-    command.args(["-ec", script]).current_dir(main.folder()).env("PATH", path).env("HOLDFAST_TIMEOUT", "60s");
+    command
+        .args(["-ec", script])
+        .current_dir(main.directory())
+        .env("PATH", path)
+        .env("HOLDFAST_TIMEOUT", "60s");
     command.env("MAIN", main.client(1).url()).env("BILLING", billing.client(1).url());
     command.kill_on_drop(true).output().await.unwrap()
 }
 
 /// Retries the request while the cluster has no leader.
-async fn acquire(cluster: &Cluster, node: u64, attempt: &Attempt) -> Answer {
-    let call =
-        async || cluster.client(node).acquire(attempt).await.ok().filter(|answer| !answer.is_unanswered());
+async fn acquire(cluster: &Cluster, node: u64, attempt: &Attempt) -> Response {
+    let call = async || {
+        cluster.client(node).acquire(attempt).await.ok().filter(|response| !response.has_no_outcome())
+    };
     eventually(PATIENCE, "an answer", call).await
 }
 
@@ -36,9 +41,9 @@ async fn queue_becomes(cluster: &Cluster, lock: &str, len: usize) {
 }
 
 #[track_caller]
-fn assert_foreign(answer: &Answer, lock: &str) {
+fn assert_foreign(response: &Response, lock: &str) {
     assert_eq!(
-        (answer.status, answer.code(), answer.body["name"].as_str()),
+        (response.status, response.code(), response.body["name"].as_str()),
         (421, "wrong_cluster", Some(lock))
     );
 }
@@ -108,8 +113,8 @@ async fn every_granting_route_rejects_a_foreign_name_and_waiters_are_notified() 
     let lock = Method::from_bytes(b"LOCK").unwrap();
     let terraform =
         client.send_with(lock, "/v1/terraform/us", &json, Bytes::from(r#"{"ID":"1"}"#), PATIENCE).await;
-    for answer in waited.into_iter().chain(call_all().await).chain([terraform]) {
-        assert_foreign(&answer.unwrap(), "us");
+    for response in waited.into_iter().chain(call_all().await).chain([terraform]) {
+        assert_foreign(&response.unwrap(), "us");
     }
     let locked = shell("holdfast lock us --endpoints $MAIN -- true", &cluster, &cluster).await;
     assert_eq!(locked.status.code(), Some(78), "{locked:?}");
@@ -152,11 +157,11 @@ async fn an_invalid_prefix_change_is_rejected_with_its_field_and_changes_nothing
         (json!({"own": ["a"], "replaces": 0, "fences_above": 1_u64 << 53}), 400, "`fences_above`"),
         (json!({"own": ["a"], "replaces": 7}), 409, "at revision 0"),
     ] {
-        let answer = client
+        let response = client
             .send_with(Method::PUT, "/v1/prefixes", &json, body.to_string().into(), PATIENCE)
             .await
             .unwrap();
-        assert!(answer.status == status && answer.detail().contains(cause), "{}", answer.body);
+        assert!(response.status == status && response.detail().contains(cause), "{}", response.body);
     }
     let shown = client.get("/v1/prefixes").await.unwrap().ok().body;
     assert_eq!((&shown["revision"], &shown["own"]), (&json!(0), &json!(["*"])));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Attempt, Client, Cluster, NoAnswer, PATIENCE, Reply, eventually, let_pass};
+use holdfast_tests::{Attempt, Client, Cluster, NoResponse, PATIENCE, Reply, eventually, let_pass};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -28,7 +28,7 @@ async fn a_node_without_a_quorum_refuses_calls_and_recovers() {
         let client = cluster.client(survivor);
         let early = every_call(&client, &held);
         eventually(NOT_READY_WITHIN.saturating_sub(cut.elapsed()), "readiness is withdrawn", async || {
-            client.get("/readyz").await.is_ok_and(|answer| answer.status != 200).then_some(())
+            client.get("/readyz").await.is_ok_and(|response| response.status != 200).then_some(())
         })
         .await;
         check_refusals(early).await;
@@ -84,11 +84,14 @@ fn every_call(client: &Client, held: &Attempt) -> JoinSet<(&'static str, Duratio
 /// Asserts a timely refusal that reveals no lock state.
 async fn check_refusals(calls: JoinSet<(&'static str, Duration, Reply)>) {
     for (what, wait, reply) in calls.join_all().await {
-        let answer = reply.unwrap_or_else(|why| panic!("{what}: {why:?}"));
-        let code = (answer.status, answer.code());
-        assert!(matches!(code, (503, "no_leader") | (504, "unknown_outcome")), "{what}: {answer:?}");
-        assert!(answer.status != 503 || answer.headers.contains_key("retry-after"), "{what}: {answer:?}");
-        assert!(answer.took < wait + OWED_WITHIN, "{what}: {:?}", answer.took);
+        let response = reply.unwrap_or_else(|why| panic!("{what}: {why:?}"));
+        let code = (response.status, response.code());
+        assert!(matches!(code, (503, "no_leader") | (504, "unknown_outcome")), "{what}: {response:?}");
+        assert!(
+            response.status != 503 || response.headers.contains_key("retry-after"),
+            "{what}: {response:?}"
+        );
+        assert!(response.took < wait + OWED_WITHIN, "{what}: {:?}", response.took);
     }
 }
 
@@ -171,15 +174,15 @@ async fn keep(
     for client in clients.iter().cycle() {
         let sent = Instant::now();
         match tokio::time::timeout(Duration::from_secs(1), client.renew(&attempt)).await {
-            Ok(Ok(answer)) if answer.is_ok() => {
+            Ok(Ok(response)) if response.is_ok() => {
                 last_success = sent;
                 if *stop.borrow() {
                     break;
                 }
                 let_pass(Duration::from_millis(1_500)).await;
             }
-            Ok(Ok(answer)) if !answer.is_unanswered() => {
-                assert_eq!(answer.code(), "lease_expired", "{answer:?}");
+            Ok(Ok(response)) if !response.has_no_outcome() => {
+                assert_eq!(response.code(), "lease_expired", "{response:?}");
                 return (number, Held::Until(last_success + Duration::from_millis(TTL_MS)));
             }
             _ => let_pass(Duration::from_millis(50)).await,
@@ -227,14 +230,14 @@ async fn poll_holds(client: Client, ttl_ms: u64, stop: watch::Receiver<bool>) ->
     let mut seen = 0;
     while !*stop.borrow() {
         match client.get("/v1/locks?prefix=lease-").await {
-            Ok(answer) if answer.is_ok() => {
-                for lock in answer.body["locks"].as_array().unwrap() {
+            Ok(response) if response.is_ok() => {
+                for lock in response.body["locks"].as_array().unwrap() {
                     seen += 1;
                     check_lease(&lock["holders"][0], ttl_ms, &mut spent);
                 }
             }
-            Ok(answer) => assert!(answer.is_unanswered(), "{answer:?}"),
-            Err(NoAnswer::Broken(_) | NoAnswer::Silent(_)) => {} // It is being stopped, or is frozen.
+            Ok(response) => assert!(response.has_no_outcome(), "{response:?}"),
+            Err(NoResponse::Broken(_) | NoResponse::Silent(_)) => {} // It is being stopped, or is frozen.
         }
         let_pass(Duration::from_millis(50)).await;
     }

@@ -12,9 +12,9 @@ use crate::storage::backups::{error_of, json_output, queue_of, run};
 const LONG_MS: u64 = 600_000;
 
 /// Every file below the data directory.
-fn content(folder: &Path) -> BTreeMap<String, Vec<u8>> {
+fn content(directory: &Path) -> BTreeMap<String, Vec<u8>> {
     let mut files = BTreeMap::new();
-    for entry in fs::read_dir(folder).unwrap() {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         match path.is_dir() {
             true => files.extend(content(&path)),
@@ -44,9 +44,9 @@ async fn recover_makes_a_cluster_of_one_that_refuses_the_old_members() {
     let old_id = cluster.cluster_id(survivor).await;
 
     let node = cluster.node(survivor);
-    let (id, folder) = (survivor.to_string(), node.data_dir().to_str().unwrap().to_owned());
+    let (id, directory) = (survivor.to_string(), node.data_dir().to_str().unwrap().to_owned());
     let recover = |more: &[&str]| {
-        run(&[&["recover", "--data-dir", &folder, "--node-id", &id, "--json"], more].concat())
+        run(&[&["recover", "--data-dir", &directory, "--node-id", &id, "--json"], more].concat())
     };
     let output = recover(&["--yes"]);
     assert!(output.status.code() == Some(1) && error_of(&output).contains("in use"), "{}", error_of(&output));
@@ -58,14 +58,14 @@ async fn recover_makes_a_cluster_of_one_that_refuses_the_old_members() {
     let output = recover(&[]);
     assert!(output.status.code() == Some(64) && error_of(&output).contains("--yes"), "{}", error_of(&output));
     assert!(content(node.data_dir()) == before, "something was changed");
-    let other = run(&["recover", "--data-dir", &folder, "--node-id", "77", "--yes"]);
+    let other = run(&["recover", "--data-dir", &directory, "--node-id", "77", "--yes"]);
     assert!(
         other.status.code() == Some(1) && error_of(&other).contains("belongs to node"),
         "{}",
         error_of(&other)
     );
-    let config = cluster.folder().join("node.toml");
-    fs::write(&config, format!("node_id = {id}\ndata_dir = '{folder}'")).unwrap();
+    let config = cluster.directory().join("node.toml");
+    fs::write(&config, format!("node_id = {id}\ndata_dir = '{directory}'")).unwrap();
     let recovered = json_output(&run(&["recover", "--config", config.to_str().unwrap(), "--yes", "--json"]));
     assert_eq!(recovered["members"], json!([{ "node_id": survivor, "peer_addr": node.addresses().peer }]));
     assert_eq!(recovered["from_cluster_id"], old_id);
@@ -123,9 +123,10 @@ async fn recover_is_refused_while_another_voter_responds() {
     let node = cluster.node(survivor);
     node.kill();
     cluster.leader_among(&others).await;
-    let (id, folder) = (survivor.to_string(), node.data_dir().to_str().unwrap());
-    let recover =
-        |more: &[&str]| run(&[&["recover", "--data-dir", folder, "--node-id", &id, "--json"], more].concat());
+    let (id, directory) = (survivor.to_string(), node.data_dir().to_str().unwrap());
+    let recover = |more: &[&str]| {
+        run(&[&["recover", "--data-dir", directory, "--node-id", &id, "--json"], more].concat())
+    };
     let before = content(node.data_dir());
     let view = cluster.status(others[0]).await.unwrap();
     for args in [&["--yes"][..], &[]] {

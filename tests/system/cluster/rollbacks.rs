@@ -12,7 +12,7 @@ const RUNBOOK: &str = "docs/operate/backup.md#recover-from-a-disk-rollback";
 
 /// Copies a running node's data directory at one instant.
 fn snapshot(cluster: &Cluster, id: u64) -> PathBuf {
-    let copy = cluster.folder().join(format!("snapshot-{id}"));
+    let copy = cluster.directory().join(format!("snapshot-{id}"));
     cluster.node(id).pause();
     test_support::copy_dir(cluster.node(id).data_dir(), &copy);
     cluster.node(id).resume();

@@ -26,9 +26,9 @@ async fn a_standby_takes_over_only_by_hand_and_its_fences_outrank_the_old_sites(
     assert_eq!(standby.client().acquire(&rival).await.unwrap().code(), "no_leader");
 
     assert!(standby.terminate().await.success());
-    let folder = standby.data_dir().to_str().unwrap();
-    json_output(&run(&["recover", "--data-dir", folder, "--node-id", "4", "--yes", "--json"]));
-    let recovered = standby.again(folder.into(), Vec::new());
+    let directory = standby.data_dir().to_str().unwrap();
+    json_output(&run(&["recover", "--data-dir", directory, "--node-id", "4", "--yes", "--json"]));
+    let recovered = standby.again(directory.into(), Vec::new());
     recovered.start();
     recovered.ready(PATIENCE).await;
     let client = recovered.client();
@@ -49,7 +49,7 @@ async fn a_standby_takes_over_only_by_hand_and_its_fences_outrank_the_old_sites(
     // The second danger: the old site comes back, and serves its own holder of that lock.
     main_site.iter().for_each(|id| cluster.node(*id).start());
     let renewed = eventually(PATIENCE, "the old site serves", async || {
-        cluster.client(1).renew(&lost).await.ok().filter(|answer| answer.status == 200)
+        cluster.client(1).renew(&lost).await.ok().filter(|response| response.status == 200)
     })
     .await;
     assert_eq!(renewed.fence(), lost_fence);

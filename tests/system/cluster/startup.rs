@@ -12,7 +12,7 @@ const LONG_MS: u64 = 600_000;
 pub(crate) fn node_on_new_addresses(cluster: &Cluster, id: u64, data_dir: &Path, more: &[&str]) -> Node {
     let addresses = LoopbackHost::choose().reserve(1).remove(0);
     let args = more.iter().map(ToString::to_string).collect();
-    Node::new(id, addresses, data_dir.into(), cluster.folder().join(format!("moved-{id}.log")), args)
+    Node::new(id, addresses, data_dir.into(), cluster.directory().join(format!("moved-{id}.log")), args)
 }
 
 /// Starts a node, and asserts that it exits with this reason.
@@ -29,11 +29,12 @@ pub(crate) async fn refuses_to_start(node: &Node, because: &[&str]) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_data_directory_allows_one_process_and_one_node_id() {
     let cluster = Cluster::start(1).await;
-    let folder = cluster.node(1).data_dir();
-    refuses_to_start(&node_on_new_addresses(&cluster, 1, folder, &[]), &["in use by another process"]).await;
+    let directory = cluster.node(1).data_dir();
+    refuses_to_start(&node_on_new_addresses(&cluster, 1, directory, &[]), &["in use by another process"])
+        .await;
     assert!(cluster.node(1).is_ready().await, "the first process is not disturbed");
     cluster.node(1).terminate().await;
-    refuses_to_start(&node_on_new_addresses(&cluster, 2, folder, &[]), &["belongs to node 1"]).await;
+    refuses_to_start(&node_on_new_addresses(&cluster, 2, directory, &[]), &["belongs to node 1"]).await;
     cluster.node(1).start();
     cluster.node(1).ready(PATIENCE).await;
 }
@@ -109,8 +110,8 @@ async fn a_node_recovers_from_running_out_of_file_descriptors() {
     drop(greedy);
     limit_files(starved.pid(), usual);
     eventually(Duration::from_secs(10), "the starved node serves again", async || {
-        let answer = starved.client().renew(&hold).await.ok()?;
-        (answer.is_ok() && answer.fence() == fence).then_some(())
+        let response = starved.client().renew(&hold).await.ok()?;
+        (response.is_ok() && response.fence() == fence).then_some(())
     })
     .await;
     assert!(starved.is_running());

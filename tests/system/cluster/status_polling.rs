@@ -18,8 +18,8 @@ async fn constant_status_polling_does_not_stall_a_node() {
         let path = ["/readyz", "/metrics", "/v1/cluster", "/debug/digest"][number];
         watchers.spawn(async move {
             while Instant::now() < until {
-                let answer = client.get(path).await.unwrap_or_else(|why| panic!("{path}: {why:?}"));
-                assert!(answer.is_ok() || path == "/readyz", "{path}: {answer:?}");
+                let response = client.get(path).await.unwrap_or_else(|why| panic!("{path}: {why:?}"));
+                assert!(response.is_ok() || path == "/readyz", "{path}: {response:?}");
             }
         });
     }

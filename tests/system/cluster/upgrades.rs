@@ -320,9 +320,9 @@ async fn rolling_upgrade(program: &str, from: u64) {
     ];
     for (_, path, body) in changes.into_iter().filter(|(since, ..)| *since > from) {
         let (client, json) = (cluster.client(1), [("content-type", "application/json")]);
-        let answer =
+        let response =
             client.send_with(hyper::Method::PUT, path, &json, body.to_string().into(), PATIENCE).await;
-        assert_eq!(answer.unwrap().code(), "upgrade_pending");
+        assert_eq!(response.unwrap().code(), "upgrade_pending");
     }
 
     // A downgrade is possible until the last node is upgraded.

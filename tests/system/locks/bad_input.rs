@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_tests::{Answer, Attempt, Client, Cluster, encode_segment, new_token};
+use holdfast_tests::{Attempt, Client, Cluster, Response, encode_segment, new_token};
 use hyper::Method;
 use serde_json::{Value, json};
 
@@ -134,20 +134,20 @@ fn bad_targets() -> Vec<Bad> {
     cases
 }
 
-async fn check(client: &Client, case: &Bad) -> Answer {
+async fn check(client: &Client, case: &Bad) -> Response {
     let sent =
         client.send(case.method.clone(), &case.path, case.content_type, case.body.clone(), Duration::ZERO);
-    let answer = sent.await.unwrap();
+    let response = sent.await.unwrap();
     let shown = String::from_utf8_lossy(&case.body[..case.body.len().min(100)]);
-    let what = format!("{} {} {shown}: {answer:?}", case.method, case.path);
-    assert_eq!((answer.status, answer.code()), (case.status, case.code), "{what}");
-    let content_type = answer.headers["content-type"].to_str().unwrap();
+    let what = format!("{} {} {shown}: {response:?}", case.method, case.path);
+    assert_eq!((response.status, response.code()), (case.status, case.code), "{what}");
+    let content_type = response.headers["content-type"].to_str().unwrap();
     assert_eq!(content_type, "application/problem+json", "{what}");
     for name in case.names {
-        assert!(answer.detail().contains(name), "does not say {name}: {what}");
+        assert!(response.detail().contains(name), "does not say {name}: {what}");
     }
-    assert!(answer.took < Duration::from_secs(1), "{what}");
-    answer
+    assert!(response.took < Duration::from_secs(1), "{what}");
+    response
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -156,12 +156,12 @@ async fn bad_input_gets_its_code_on_every_node_and_changes_nothing() {
     let first = cluster.client(1).acquire(&Attempt::at("first")).await.unwrap().ok().fence();
     let before = cluster.settled().await;
     for case in bad_fields().iter().chain(&bad_bodies()).chain(&bad_targets()) {
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for id in cluster.ids() {
-            answers.push(check(&cluster.client(id), case).await.detail().to_owned());
+            responses.push(check(&cluster.client(id), case).await.detail().to_owned());
         }
-        answers.dedup();
-        assert_eq!(answers.len(), 1, "leader and followers say the same: {answers:?}");
+        responses.dedup();
+        assert_eq!(responses.len(), 1, "leader and followers say the same: {responses:?}");
     }
     // An idle cluster without leases appends nothing, so any new entry would come from the bad input.
     assert_eq!(cluster.equal_digests(&cluster.ids()).await, before);

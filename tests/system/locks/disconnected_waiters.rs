@@ -90,8 +90,8 @@ async fn a_cancelled_waiter_leaves_the_queue_and_is_never_granted() {
         .collect();
     cluster.node(leader).kill();
     for reply in tries.join_all().await {
-        let answer = reply.unwrap();
-        assert!(answer.code() == "held" || answer.is_unanswered(), "{answer:?}");
+        let response = reply.unwrap();
+        assert!(response.code() == "held" || response.has_no_outcome(), "{response:?}");
     }
     cluster.leader_among(&others).await;
     let waits = wait_at(cluster.client(others[0]), "waits");

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Answer, Cluster, PATIENCE, RetryingClient, eventually, new_token};
+use holdfast_tests::{Cluster, PATIENCE, Response, RetryingClient, eventually, new_token};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
@@ -24,7 +24,7 @@ impl Candidate {
     }
 
     /// Sends the campaign request and waits for the lead.
-    fn campaigns(&self) -> JoinHandle<Answer> {
+    fn campaigns(&self) -> JoinHandle<Response> {
         let candidate = self.clone();
         tokio::spawn(async move {
             let value = json!({"at": candidate.owner});
@@ -34,11 +34,11 @@ impl Candidate {
         })
     }
 
-    async fn hands_over_to(&self, to: &str) -> Answer {
+    async fn hands_over_to(&self, to: &str) -> Response {
         self.post("hand-over", json!({"to": to}), Duration::ZERO).await
     }
 
-    async fn post(&self, action: &str, mut body: Value, wait: Duration) -> Answer {
+    async fn post(&self, action: &str, mut body: Value, wait: Duration) -> Response {
         body["token"] = self.token.clone().into();
         self.retrying.post(&format!("/v1/elections/job/{action}"), &body, wait).await
     }

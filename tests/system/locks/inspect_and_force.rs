@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use holdfast_core::EVENTS_KEPT;
-use holdfast_tests::{Answer, Attempt, Cluster, PATIENCE, eventually};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, Response, eventually};
 use serde_json::{Value, json};
 
 use crate::observability::overview::typed;
 
-async fn post(cluster: &Cluster, node: u64, path: &str, body: Value) -> Answer {
+async fn post(cluster: &Cluster, node: u64, path: &str, body: Value) -> Response {
     cluster.client(node).post(path, &body, Duration::ZERO).await.unwrap()
 }
 
@@ -172,7 +172,7 @@ async fn lock_history_outlives_the_event_log_and_a_restart() {
     }
     let told = async |node: u64| -> Vec<Value> {
         let page = cluster.client(node).get("/v1/locks/old/history").await;
-        let endings = page.ok().filter(Answer::is_ok).map(|page| page.body["endings"].clone());
+        let endings = page.ok().filter(Response::is_ok).map(|page| page.body["endings"].clone());
         endings.and_then(|endings| endings.as_array().cloned()).unwrap_or_default()
     };
     let newest_first: Vec<_> = fences.iter().rev().map(|fence| json!(fence)).collect();

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Answer, Attempt, Client, Cluster, let_pass};
+use holdfast_tests::{Attempt, Client, Cluster, Response, let_pass};
 use tokio::task::JoinSet;
 
 const LONG_MS: u64 = 600_000;
@@ -17,13 +17,13 @@ async fn measure(holder: Client, waiter: Client, ttl: Duration) {
     let lock = format!("ttl-{}", ms(ttl));
     let sent = Instant::now();
     let grant = holder.acquire(&Attempt::at(&lock).ttl_ms(ms(ttl))).await.unwrap().ok();
-    let answered = Instant::now();
+    let responded = Instant::now();
     assert_eq!(grant.body["ttl_ms"], ms(ttl));
     let next = waiter.acquire(&Attempt::at(&lock).wait_ms(LONG_MS)).await.unwrap().ok();
     let granted = Instant::now();
     assert!(next.fence() > grant.fence());
     assert!(granted - sent >= ttl, "{ttl:?}: over after {:?}", granted - sent);
-    assert!(granted - answered < ttl + SLACK, "{ttl:?}: over only after {:?}", granted - answered);
+    assert!(granted - responded < ttl + SLACK, "{ttl:?}: over only after {:?}", granted - responded);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -44,10 +44,10 @@ async fn a_short_ttl_of_a_rival_does_not_matter(client: Client) {
     let sent = Instant::now();
     client.acquire(&Attempt::at("rival").ttl_ms(ms(TTL))).await.unwrap().ok();
     while sent.elapsed() < TTL - SLACK {
-        let answer = client.acquire(&Attempt::at("rival").ttl_ms(1_000)).await.unwrap();
-        assert_eq!(answer.code(), "held", "after {:?}", sent.elapsed());
-        let answer = client.acquire(&Attempt::at("rival").ttl_ms(1_000).wait_ms(500)).await.unwrap();
-        assert!(answer.code() == "wait_timeout" || sent.elapsed() >= TTL, "after {:?}", sent.elapsed());
+        let response = client.acquire(&Attempt::at("rival").ttl_ms(1_000)).await.unwrap();
+        assert_eq!(response.code(), "held", "after {:?}", sent.elapsed());
+        let response = client.acquire(&Attempt::at("rival").ttl_ms(1_000).wait_ms(500)).await.unwrap();
+        assert!(response.code() == "wait_timeout" || sent.elapsed() >= TTL, "after {:?}", sent.elapsed());
     }
 }
 
@@ -113,7 +113,7 @@ async fn a_late_release_leaves_the_next_holder_alone() {
     let (first, second) = (Attempt::at("db").ttl_ms(1_000), Attempt::at("db").ttl_ms(30_000).wait_ms(10_000));
     cluster.client(1).acquire(&first).await.unwrap().ok();
     let fence = cluster.client(2).acquire(&second).await.unwrap().ok().fence();
-    let left = |lock: &Answer| lock.body["holders"][0]["expires_in_ms"].as_u64().unwrap();
+    let left = |lock: &Response| lock.body["holders"][0]["expires_in_ms"].as_u64().unwrap();
     for id in cluster.ids() {
         assert_eq!(cluster.client(id).release(&first).await.unwrap().code(), "lease_expired");
         let lock = cluster.client(id).lock("db").await.unwrap().ok();
@@ -204,8 +204,8 @@ async fn late_duplicate_and_unknown_calls_are_refused() {
         assert!(!node.log().contains("panicked"), "{}", node.log());
     }
     for number in 0..LOCKS {
-        let answer = cluster.client(1).acquire(&Attempt::at(format!("lock-{number}"))).await.unwrap().ok();
-        assert!(answer.took < SLACK, "{:?}", answer.took);
+        let response = cluster.client(1).acquire(&Attempt::at(format!("lock-{number}"))).await.unwrap().ok();
+        assert!(response.took < SLACK, "{:?}", response.took);
     }
 }
 
@@ -226,8 +226,8 @@ async fn release_after_expiry(clients: Vec<Client>, number: usize) {
             calls.spawn(async move { renews.renew(&again).await.unwrap() });
         }
     }
-    for answer in calls.join_all().await {
-        assert!(matches!(answer.code(), "lease_expired" | "not_holder"), "{answer:?}");
+    for response in calls.join_all().await {
+        assert!(matches!(response.code(), "lease_expired" | "not_holder"), "{response:?}");
     }
     client(2).release(&next).await.unwrap().ok();
     client(0).release(&next).await.unwrap().ok();

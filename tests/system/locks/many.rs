@@ -13,13 +13,17 @@ fn many(locks: &[&str], owner: &str) -> Value {
     json!({"locks": locks, "owner": owner, "token": new_token(), "ttl_ms": 600_000, "wait_ms": WAIT_MS})
 }
 
-async fn retry_until_answered(retrying: &RetryingClient, path: &str, body: &Value) -> holdfast_tests::Answer {
+async fn retry_until_outcome(
+    retrying: &RetryingClient,
+    path: &str,
+    body: &Value,
+) -> holdfast_tests::Response {
     retrying.post(path, body, Duration::from_millis(body["wait_ms"].as_u64().unwrap_or(0))).await
 }
 
 async fn acquire_and_release(retrying: &RetryingClient, locks: &[&str], owner: &str) {
     let body = many(locks, owner);
-    let granted = retry_until_answered(retrying, "/v1/acquire", &body).await.ok();
+    let granted = retry_until_outcome(retrying, "/v1/acquire", &body).await.ok();
     for lock in locks {
         let holders = retrying.lock(lock).await.ok().body["holders"].clone();
         assert_eq!(holders[0]["owner"], owner, "{lock} while {owner} holds all: {holders}");
@@ -27,7 +31,7 @@ async fn acquire_and_release(retrying: &RetryingClient, locks: &[&str], owner: &
     let fences: Vec<_> =
         granted.body["grants"].as_array().unwrap().iter().map(|grant| &grant["fence"]).collect();
     assert_eq!(fences.len(), locks.len());
-    retry_until_answered(retrying, "/v1/release", &json!({"token": body["token"]})).await.ok();
+    retry_until_outcome(retrying, "/v1/release", &json!({"token": body["token"]})).await.ok();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,12 +54,12 @@ async fn many_locks_in_opposite_orders_do_not_deadlock() {
 async fn holds_and_waits_for_many_locks_survive_a_failover() {
     let cluster = Cluster::start(3).await;
     let held = many(&["a", "b"], "holder");
-    let granted = retry_until_answered(&cluster.retrying_client(0), "/v1/acquire", &held).await.ok().body;
+    let granted = retry_until_outcome(&cluster.retrying_client(0), "/v1/acquire", &held).await.ok().body;
     let waiting = many(&["b", "c"], "waiter");
     let retrying = cluster.retrying_client(1);
     let waits = tokio::spawn({
         let waiting = waiting.clone();
-        async move { retry_until_answered(&retrying, "/v1/acquire", &waiting).await.ok().body }
+        async move { retry_until_outcome(&retrying, "/v1/acquire", &waiting).await.ok().body }
     });
     eventually(PATIENCE, "it waits", async || {
         (cluster.retrying_client(0).lock("c").await.ok().body["queue_length"] == 1).then_some(())
@@ -65,10 +69,10 @@ async fn holds_and_waits_for_many_locks_survive_a_failover() {
     cluster.node(leader).kill();
     cluster.leader_among(&cluster.others(leader)).await;
     let token = json!({"token": held["token"]});
-    let renewed = retry_until_answered(&cluster.retrying_client(0), "/v1/renew", &token).await.ok().body;
+    let renewed = retry_until_outcome(&cluster.retrying_client(0), "/v1/renew", &token).await.ok().body;
     assert_eq!(renewed["grants"], granted["grants"]);
     assert!(!waits.is_finished());
-    retry_until_answered(&cluster.retrying_client(0), "/v1/release", &token).await.ok();
+    retry_until_outcome(&cluster.retrying_client(0), "/v1/release", &token).await.ok();
     let fences = waits.await.unwrap()["grants"].clone();
     assert!(fences[0]["fence"].as_u64() > granted["grants"][1]["fence"].as_u64());
     assert_eq!(fences[1]["name"], "c");

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_tests::{Answer, Attempt, Cluster, PATIENCE, RetryingClient, eventually, new_token};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, Response, RetryingClient, eventually, new_token};
 use serde_json::{Value, json};
 
 const LONG_MS: u64 = 600_000;
@@ -28,7 +28,7 @@ impl Session {
         Attempt::at(lock).in_session(&self.id, &self.token)
     }
 
-    async fn post(&self, retrying: &RetryingClient, action: &str) -> Answer {
+    async fn post(&self, retrying: &RetryingClient, action: &str) -> Response {
         retrying.post(&self.path(action), &json!({"token": self.token}), Duration::ZERO).await
     }
 
@@ -40,7 +40,7 @@ impl Session {
     }
 }
 
-fn is_free(lock: &Answer) -> bool {
+fn is_free(lock: &Response) -> bool {
     lock.body["state"] == "free"
 }
 

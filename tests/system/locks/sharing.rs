@@ -83,7 +83,7 @@ async fn permits_are_counted_across_nodes_restarts_and_limit_changes() {
     let body = serde_json::json!({"limit": 5});
     let path = "/v1/locks/pool/limit";
     eventually(PATIENCE, "the limit is changed", async || {
-        cluster.client(1).post(path, &body, Duration::ZERO).await.ok().filter(holdfast_tests::Answer::is_ok)
+        cluster.client(1).post(path, &body, Duration::ZERO).await.ok().filter(holdfast_tests::Response::is_ok)
     })
     .await;
     cluster.retrying_client(2).acquire(&small).await.ok();

@@ -42,7 +42,7 @@ async fn slots_survive_a_failover_a_restart_and_a_restore() {
     assert_eq!(renewed_slots(&cluster, &holders[2]).await, json!([2]));
     cluster.retrying_client(0).release(&holders[2]).await.ok();
 
-    let file = cluster.folder().join("backup.hfb");
+    let file = cluster.directory().join("backup.hfb");
     assert!(back_up(cluster.client(1).url(), &file).status.success());
     cluster.kill_all();
     let restored = Setup::nodes(1).make();

@@ -27,9 +27,9 @@ async fn a_waiter_at_another_node_is_woken_by_a_release_and_by_an_expiry() {
         let ttl_ms = u64::try_from(TTL.as_millis()).unwrap();
         let sent = Instant::now();
         cluster.client(holder_at).acquire(&Attempt::at(&lock).ttl_ms(ttl_ms)).await.unwrap().ok();
-        let answered = Instant::now();
+        let responded = Instant::now();
         let granted = queue(&cluster, waiter_at, &lock).await.await.unwrap();
-        assert!(granted - sent >= TTL && granted - answered < TTL + SLACK, "{:?}", granted - sent);
+        assert!(granted - sent >= TTL && granted - responded < TTL + SLACK, "{:?}", granted - sent);
     }
 }
 
@@ -83,10 +83,10 @@ async fn a_wait_times_out_on_time_while_the_lock_changes_hands() {
 }
 
 async fn timed_out(client: holdfast_tests::Client, lock: &str, wait_ms: u64) {
-    let answer = client.acquire(&Attempt::at(lock).wait_ms(wait_ms)).await.unwrap();
-    assert_eq!(answer.code(), "wait_timeout", "{answer:?}");
+    let response = client.acquire(&Attempt::at(lock).wait_ms(wait_ms)).await.unwrap();
+    assert_eq!(response.code(), "wait_timeout", "{response:?}");
     let wait = Duration::from_millis(wait_ms);
-    assert!(answer.took >= wait && answer.took < wait + SLACK, "{:?} instead of {wait:?}", answer.took);
+    assert!(response.took >= wait && response.took < wait + SLACK, "{:?} instead of {wait:?}", response.took);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -97,21 +97,21 @@ async fn failed_acquires_do_not_extend_a_lease() {
     let sent = Instant::now();
     let dies = Attempt::at("db").owner("dies").ttl_ms(5_000);
     cluster.client(1).acquire(&dies).await.unwrap().ok();
-    let answered = Instant::now();
+    let responded = Instant::now();
     let mut successes = Vec::new();
     for number in 0_u64.. {
         let_pass(EVERY).await;
         let attempt = Attempt::at("db").owner("tries").ttl_ms(5_000);
-        let answer = cluster.client(1 + number % 3).acquire(&attempt).await.unwrap();
-        match answer.status {
+        let response = cluster.client(1 + number % 3).acquire(&attempt).await.unwrap();
+        match response.status {
             200 => successes.push(Instant::now()),
-            _ => assert_eq!(answer.code(), "held", "{answer:?}"),
+            _ => assert_eq!(response.code(), "held", "{response:?}"),
         }
-        if answered.elapsed() > TTL + 2 * SLACK {
+        if responded.elapsed() > TTL + 2 * SLACK {
             break;
         }
     }
     let first = successes[0];
-    assert!(first - sent >= TTL && first - answered < TTL + SLACK + EVERY, "{:?}", first - sent);
+    assert!(first - sent >= TTL && first - responded < TTL + SLACK + EVERY, "{:?}", first - sent);
     assert_eq!(successes.len(), 1);
 }

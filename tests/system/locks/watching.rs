@@ -206,13 +206,13 @@ async fn the_stream_is_server_sent_events_with_keep_alives() {
     let connection = tokio::spawn(connection);
     let request =
         hyper::Request::get("/v1/events?since=9").header("host", &address).header("last-event-id", "0");
-    let answer = sender.send_request(request.body(http_body_util::Empty::<bytes::Bytes>::new()).unwrap());
-    let mut answer = answer.await.unwrap();
-    assert_eq!(answer.headers()["content-type"], "text/event-stream");
-    assert_eq!(answer.headers()["holdfast-seq"], "0");
+    let response = sender.send_request(request.body(http_body_util::Empty::<bytes::Bytes>::new()).unwrap());
+    let mut response = response.await.unwrap();
+    assert_eq!(response.headers()["content-type"], "text/event-stream");
+    assert_eq!(response.headers()["holdfast-seq"], "0");
     let mut text = String::new();
     while !text.ends_with("\n\n:\nid: 1\n\n") {
-        let frame = tokio::time::timeout(Duration::from_secs(20), answer.frame()).await.expect("it lives");
+        let frame = tokio::time::timeout(Duration::from_secs(20), response.frame()).await.expect("it lives");
         text.push_str(&String::from_utf8_lossy(&frame.unwrap().unwrap().into_data().unwrap()));
     }
     let (head, data) = text.split_once("data: ").unwrap();
@@ -222,7 +222,7 @@ async fn the_stream_is_server_sent_events_with_keep_alives() {
         (event.seq, event.name.as_str(), event.owner.as_str(), event.fence),
         (1, "a", "alice", Some(fence))
     );
-    drop((answer, sender));
+    drop((response, sender));
     connection.await.unwrap().unwrap();
 }
 
@@ -243,13 +243,13 @@ async fn a_long_poll_returns_when_its_lock_changes() {
     // Events of other locks do not end the wait.
     cluster.client(1).acquire(&Attempt::at("ab")).await.unwrap().ok();
     cluster.client(3).release(&attempt).await.unwrap().ok();
-    let answer = polling.await.unwrap().unwrap().ok();
-    assert_eq!(answer.body["state"], "free");
-    assert!(answer.body["seq"].as_u64() > seq.as_u64());
+    let response = polling.await.unwrap().unwrap().ok();
+    assert_eq!(response.body["state"], "free");
+    assert!(response.body["seq"].as_u64() > seq.as_u64());
     // A past event is returned immediately. Without an event, the wait times out.
     assert_eq!(poll(seq, 60_000).await.unwrap().ok().body["state"], "free");
     let begun = std::time::Instant::now();
-    poll(answer.body["seq"].clone(), 300).await.unwrap().ok();
+    poll(response.body["seq"].clone(), 300).await.unwrap().ok();
     assert!(begun.elapsed() >= Duration::from_millis(300));
     let bad = cluster.client(1).get("/v1/locks/a?wait_ms=600001").await.unwrap();
     assert_eq!((bad.status, bad.code()), (400, "invalid_argument"));

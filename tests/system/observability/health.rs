@@ -60,16 +60,16 @@ async fn a_cluster_with_many_keys_is_degraded_but_ready_and_may_restart() {
 fn start_with_disk_faults(cluster: &Cluster) {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/chaos/shims/disk-faults.c");
     let mut compiler = Command::new("cc");
-    compiler.args(["-shared", "-fPIC", "-o", "faults.so", source, "-ldl"]).current_dir(cluster.folder());
+    compiler.args(["-shared", "-fPIC", "-o", "faults.so", source, "-ldl"]).current_dir(cluster.directory());
     assert!(compiler.status().unwrap().success());
-    fs::write(cluster.folder().join("faults"), "0000 0").unwrap();
-    let folder = cluster.folder().display();
+    fs::write(cluster.directory().join("faults"), "0000 0").unwrap();
+    let directory = cluster.directory().display();
     let script = format!(
-        "#!/bin/sh\nexport LD_PRELOAD={folder}/faults.so CHAOS_DISK={folder}/faults CHAOS_DISK_FOLDER={folder}\n\
-         NOTIFY_SOCKET={folder}/notify WATCHDOG_USEC=1000000 exec '{}' \"$@\"\n",
+        "#!/bin/sh\nexport LD_PRELOAD={directory}/faults.so CHAOS_DISK={directory}/faults CHAOS_DISK_FOLDER={directory}\n\
+         NOTIFY_SOCKET={directory}/notify WATCHDOG_USEC=1000000 exec '{}' \"$@\"\n",
         holdfast().display()
     );
-    let program = cluster.folder().join("with-faults");
+    let program = cluster.directory().join("with-faults");
     fs::write(&program, script).unwrap();
     fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
     cluster.node(1).start_with(&program);
@@ -77,7 +77,7 @@ fn start_with_disk_faults(cluster: &Cluster) {
 
 /// Writes in place, because the node has mapped the file.
 fn set_disk_faults(cluster: &Cluster, faults: &[u8]) {
-    File::options().write(true).open(cluster.folder().join("faults")).unwrap().write_all(faults).unwrap();
+    File::options().write(true).open(cluster.directory().join("faults")).unwrap().write_all(faults).unwrap();
 }
 
 async fn transfer(cluster: &Cluster, to: &str) {
@@ -91,7 +91,7 @@ async fn transfer(cluster: &Cluster, to: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_whose_fsync_hangs_hands_over_feeds_its_watchdog_and_recovers() {
     let cluster = Setup::nodes(3).make();
-    let watchdog = UnixDatagram::bind(cluster.folder().join("notify")).unwrap();
+    let watchdog = UnixDatagram::bind(cluster.directory().join("notify")).unwrap();
     watchdog.set_nonblocking(true).unwrap();
     start_with_disk_faults(&cluster);
     cluster.start_all();
@@ -140,7 +140,7 @@ async fn a_follower_whose_fsync_hangs_fails_its_waits_and_the_waiters_keep_their
             .acquire(&waiter)
             .await
             .ok()
-            .filter(|answer| answer.detail().contains("disk is hung"))
+            .filter(|response| response.detail().contains("disk is hung"))
     })
     .await;
     assert_eq!(sent_away.code(), "unknown_outcome");

@@ -33,9 +33,9 @@ async fn line_of(node: &Node, id: &str) -> Value {
 async fn call(cluster: &Cluster, node: u64, path: &str, id: &str, body: &Value, wait: Duration) -> u16 {
     let headers = [("content-type", "application/json"), ("x-request-id", id)];
     let body = Bytes::from(body.to_string());
-    let answer = cluster.client(node).send_with(Method::POST, path, &headers, body, wait).await.unwrap();
-    assert_eq!(answer.headers["x-request-id"], id);
-    answer.status
+    let response = cluster.client(node).send_with(Method::POST, path, &headers, body, wait).await.unwrap();
+    assert_eq!(response.headers["x-request-id"], id);
+    response.status
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -57,12 +57,12 @@ fn the_alerts_pass_their_promtool_tests_beside_unrelated_traffic() {
     promtool(&["check", "rules", file("alerts.yml").to_str().unwrap()], "");
     let tests = std::fs::read_to_string(file("alerts.test.yml")).unwrap();
     let alerts = alerts();
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let traffic =
         format!("input_series:\n{}", include_str!("traffic.yml").trim_end()).replace('\n', "\n      ");
-    let busy = folder.path().join("alerts.test.yml");
+    let busy = directory.path().join("alerts.test.yml");
     std::fs::write(&busy, tests.replace("input_series:", &traffic)).unwrap();
-    std::fs::write(folder.path().join("alerts.yml"), &alerts).unwrap();
+    std::fs::write(directory.path().join("alerts.yml"), &alerts).unwrap();
     promtool(&["test", "rules", busy.to_str().unwrap()], "");
     let names = alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: "));
     let untested: Vec<_> =

@@ -47,7 +47,7 @@ async fn every_node_reports_cluster_wide_refusals_and_all_nodes_even_after_a_res
     follower.kill();
     follower.start();
     cluster.ready().await;
-    let backup = cluster.folder().join("backup");
+    let backup = cluster.directory().join("backup");
     typed(cluster.client(2).url(), &format!("backup {}", backup.display())).await.ok();
     for id in cluster.ids() {
         let overview = cluster.client(id).get("/v1/overview").await.unwrap().ok().body;

@@ -16,7 +16,7 @@ const PROMTOOL: &str = "/usr/bin/promtool";
 pub(crate) struct Prometheus {
     process: Child,
     client: Client,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 /// Whether Prometheus is installed. CI fails if it is missing.
@@ -34,25 +34,25 @@ impl Prometheus {
 
     /// Like `start`, but scrapes these addresses.
     pub(crate) async fn scraping(targets: &[String], interval: &str, rules: &str) -> Self {
-        let folder = TempDir::with_prefix("holdfast-prometheus-").unwrap();
+        let directory = TempDir::with_prefix("holdfast-prometheus-").unwrap();
         let config = format!(
             "global: {{scrape_interval: {interval}, evaluation_interval: {interval}}}\n\
              rule_files: [rules.yml]\n\
              scrape_configs: [{{job_name: holdfast, static_configs: [{{targets: {targets:?}}}]}}]\n"
         );
-        fs::write(folder.path().join("rules.yml"), rules).unwrap();
-        fs::write(folder.path().join("prometheus.yml"), config).unwrap();
+        fs::write(directory.path().join("rules.yml"), rules).unwrap();
+        fs::write(directory.path().join("prometheus.yml"), config).unwrap();
         let addr = LoopbackHost::choose().reserve(1)[0].client;
-        let log = File::create(folder.path().join("log")).unwrap();
+        let log = File::create(directory.path().join("log")).unwrap();
         let mut command = Command::new(PROMETHEUS);
-        command.arg(format!("--config.file={}", folder.path().join("prometheus.yml").display()));
-        command.arg(format!("--storage.tsdb.path={}", folder.path().join("data").display()));
+        command.arg(format!("--config.file={}", directory.path().join("prometheus.yml").display()));
+        command.arg(format!("--storage.tsdb.path={}", directory.path().join("data").display()));
         command.arg(format!("--web.listen-address={addr}"));
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
         let process = command.spawn().unwrap();
-        let prometheus = Self { process, client: Client::new(format!("http://{addr}")), folder };
+        let prometheus = Self { process, client: Client::new(format!("http://{addr}")), directory };
         eventually(PATIENCE, "Prometheus is ready", async || {
-            prometheus.client.get("/-/ready").await.ok().filter(holdfast_tests::Answer::is_ok)
+            prometheus.client.get("/-/ready").await.ok().filter(holdfast_tests::Response::is_ok)
         })
         .await;
         prometheus
@@ -84,7 +84,7 @@ impl Drop for Prometheus {
         let _ = self.process.kill();
         let _ = self.process.wait();
         if std::thread::panicking() {
-            eprintln!("{}", fs::read_to_string(self.folder.path().join("log")).unwrap_or_default());
+            eprintln!("{}", fs::read_to_string(self.directory.path().join("log")).unwrap_or_default());
         }
     }
 }

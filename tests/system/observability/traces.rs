@@ -136,8 +136,8 @@ async fn acquire(cluster: &Cluster, node: u64, attempt: &Attempt, trace_id: &str
         [("content-type", "application/json"), ("traceparent", &*parent), ("x-request-id", trace_id)];
     let path = format!("/v1/locks/{}/acquire", attempt.lock);
     let body = Bytes::from(attempt.body().to_string());
-    let answer = cluster.client(node).send_with(Method::POST, &path, &headers, body, attempt.wait()).await;
-    answer.unwrap().status
+    let response = cluster.client(node).send_with(Method::POST, &path, &headers, body, attempt.wait()).await;
+    response.unwrap().status
 }
 
 fn named<'a>(trace: &'a [Sent], name: &str) -> &'a Sent {
@@ -271,8 +271,8 @@ async fn an_unreachable_collector_drops_spans_and_is_logged_once() {
     .await;
     // Produce several batches of spans, all of which fail to export.
     for _ in 0..1_500 {
-        let answer = client.post("/v1/locks/db/acquire", &json!({}), Duration::ZERO).await.unwrap();
-        slowest = slowest.max(answer.took);
+        let response = client.post("/v1/locks/db/acquire", &json!({}), Duration::ZERO).await.unwrap();
+        slowest = slowest.max(response.took);
     }
     let begun = std::time::Instant::now();
     assert!(cluster.node(1).terminate().await.success());

@@ -11,7 +11,7 @@ async fn the_connection_setup_commands_of_clients_get_the_expected_replies() {
     let greeting =
         "server, redis, version, 8.4.0, proto, 2, id, 1, mode, standalone, role, master, modules, []";
     assert_eq!(redis.ask("HELLO").await.to_string(), format!("[{greeting}]"));
-    for (command, answer) in [
+    for (command, response) in [
         ("HELLO 4", "-NOPROTO unsupported protocol version"),
         ("CLIENT GETNAME", "nil"),
         ("client setname worker-1", "OK"),
@@ -30,7 +30,7 @@ async fn the_connection_setup_commands_of_clients_get_the_expected_replies() {
         ("SELECT 16", "-ERR DB index is out of range"),
         ("INFO replication", "# Replication\r\nrole:master\r\nconnected_slaves:0\r\n"),
     ] {
-        assert_eq!(redis.ask(command).await, answer, "{command}");
+        assert_eq!(redis.ask(command).await, response, "{command}");
     }
     for command in
         ["CLIENT MAINT_NOTIFICATIONS ON", "CLIENT TRACKING ON", "CLUSTER NODES", "CONFIG SET timeout 1"]

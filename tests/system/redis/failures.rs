@@ -102,7 +102,7 @@ async fn a_restored_cluster_has_the_keys_of_all_types_and_databases() {
     let mut redis = old.node(1).redis().await;
     assert_eq!(redis.call(&[&b"SET"[..], b"\xac\xed\x00", b"raw"]).await, "OK");
     assert_eq!(redis.pipeline(&writes).await, "[OK, 1, 1, 1, 1, OK, 2]");
-    let file = old.folder().join("backup");
+    let file = old.directory().join("backup");
     json_output(&back_up(old.client(1).url(), &file));
     old.kill_all();
 

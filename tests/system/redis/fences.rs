@@ -25,7 +25,7 @@ async fn a_script_gets_the_fence_that_http_shows() {
 #[tokio::test]
 async fn fences_keep_rising_after_a_restore() {
     let old = start(1).await;
-    let file = old.folder().join("backup");
+    let file = old.directory().join("backup");
     json_output(&back_up(old.client(1).url(), &file));
     let last = old.node(1).redis().await.call(&["EVAL", TAKE, "1", "job"]).await.number();
     old.kill_all();
@@ -43,16 +43,16 @@ async fn fences_keep_rising_after_a_restore() {
 async fn a_restore_warns_of_counters() {
     let old = start(1).await;
     old.node(1).redis().await.pipeline(&["INCR job:fence", "SET held t NX PX 60000"]).await;
-    let file = old.folder().join("backup");
+    let file = old.directory().join("backup");
     json_output(&back_up(old.client(1).url(), &file));
     let new = Setup::nodes(1).make();
-    let folder = new.node(1).data_dir().to_str().unwrap();
+    let directory = new.node(1).data_dir().to_str().unwrap();
     let args = [
         "restore",
         file.to_str().unwrap(),
         "--node-id=1",
         "--data-dir",
-        folder,
+        directory,
         "--initial-cluster",
         &list_of(&new),
     ];

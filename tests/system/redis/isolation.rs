@@ -72,7 +72,7 @@ async fn the_waits_of_a_dead_client_end_in_small_batches() {
         let body = json!({"token": new_token(), "ttl_ms": 600_000, "wait_ms": 600_000, "locks": locks});
         let client = client.clone();
         program.spawn(async move {
-            while client.post("/v1/acquire", &body, PATIENCE).await.unwrap().is_unanswered() {}
+            while client.post("/v1/acquire", &body, PATIENCE).await.unwrap().has_no_outcome() {}
         });
     }
     queue_becomes(WAITS).await;
@@ -90,7 +90,7 @@ async fn a_restarted_node_rejects_renewals_until_it_has_caught_up() {
     node.start();
     node.alive(PATIENCE).await;
     node.redis().await.ask("PEXPIRE lock 1000").await.has("-LOADING This node has restarted");
-    let answer = node.client().renew(&Attempt::at("lock")).await.unwrap();
-    assert_eq!(answer.code(), "no_leader");
-    assert!(answer.detail().starts_with("This node has restarted"), "{}", answer.detail());
+    let response = node.client().renew(&Attempt::at("lock")).await.unwrap();
+    assert_eq!(response.code(), "no_leader");
+    assert!(response.detail().starts_with("This node has restarted"), "{}", response.detail());
 }

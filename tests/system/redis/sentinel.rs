@@ -38,13 +38,13 @@ async fn a_sentinel_knows_the_master_and_the_other_sentinels_and_has_no_keys() {
     ["name, holdfast,", "name, mymaster,", "flags, master,", "num-other-sentinels, 2,"]
         .into_iter()
         .for_each(|field| masters.has(field));
-    for (command, answer) in [
+    for (command, response) in [
         ("SENTINEL GET-MASTER-ADDR-BY-NAME other", "nil"),
         ("SENTINEL MASTER other", "-ERR No such master with that name"),
         ("ROLE", "[sentinel, [holdfast, mymaster]]"),
         ("PING", "PONG"),
     ] {
-        assert_eq!(sentinel.ask(command).await, answer, "{command}");
+        assert_eq!(sentinel.ask(command).await, response, "{command}");
     }
     sentinel.ask("INFO server").await.has("redis_mode:sentinel");
     sentinel.ask("HELLO 3").await.has("mode, sentinel");

@@ -1,10 +1,10 @@
 //! Permissions and backups while the Redis port forwards. `tests/redis` tests the migration itself.
 
-use holdfast_tests::{Answer, RedisConnection, Setup};
+use holdfast_tests::{RedisConnection, Response, Setup};
 use serde_json::json;
 
+use super::permissions::with_certificate;
 use super::real_redis::RealRedis;
-use super::rights::with_certificate;
 use super::{RELEASE, ask_until_served};
 use crate::security::access::secured::{Secured, section};
 use crate::storage::backups::{back_up, json_output, restore_node};
@@ -48,21 +48,22 @@ async fn a_restored_cluster_still_forwards_and_grants_nothing_without_the_flag()
     let Some(old) = RealRedis::start().await else { return };
     let first = old.behind_a_node().start().await;
     assert_eq!(ask_until_served(&mut first.node(1).redis().await, "SET job t NX").await, "OK");
-    let file = first.folder().join("backup");
+    let file = first.directory().join("backup");
     json_output(&back_up(first.client(1).url(), &file));
     first.kill_all();
 
-    for (setup, answer) in [(old.behind_a_node(), "nil"), (Setup::nodes(1).with_redis(), "--redis-upstream")]
+    for (setup, response) in
+        [(old.behind_a_node(), "nil"), (Setup::nodes(1).with_redis(), "--redis-upstream")]
     {
         let restored = setup.make();
         assert_eq!(restore_node(&file, &restored, 1, &[])["forwards_to_redis"], true);
         restored.start_all();
         restored.ready().await;
-        restored.node(1).redis().await.ask("SET job other NX").await.has(answer);
+        restored.node(1).redis().await.ask("SET job other NX").await.has(response);
         let client = restored.client(1);
         let warns =
-            |status: Answer| status.ok().body["problems"].to_string().contains("restored from a backup");
-        assert_eq!(warns(client.get("/v1/redis/status").await.unwrap()), answer == "nil");
+            |status: Response| status.ok().body["problems"].to_string().contains("restored from a backup");
+        assert_eq!(warns(client.get("/v1/redis/status").await.unwrap()), response == "nil");
         assert!(!warns(client.delete("/v1/redis/traffic", &json!({})).await.unwrap()));
     }
 }

@@ -3,9 +3,9 @@
 mod audit;
 mod commands;
 mod owners;
+mod permissions;
 mod quotas;
 mod revocation;
-mod rights;
 mod routes;
 pub(crate) mod secured;
 pub(crate) mod tokens;

@@ -39,8 +39,8 @@ fn getrandom_fill(bytes: &mut [u8]) {
 async fn sent_and_closed(address: SocketAddr, bytes: Vec<u8>) {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let _ = stream.write_all(&bytes).await; // It may be cut before it has sent everything.
-    let mut answer = Vec::new();
-    let closed = tokio::time::timeout(CLOSED_WITHIN, stream.read_to_end(&mut answer)).await;
+    let mut response = Vec::new();
+    let closed = tokio::time::timeout(CLOSED_WITHIN, stream.read_to_end(&mut response)).await;
     assert!(closed.is_ok(), "the connection stays open: {} bytes of {:?}", bytes.len(), bytes.first());
 }
 
@@ -94,12 +94,12 @@ async fn a_node_of_another_cluster_is_refused() {
     there.node(1).terminate().await;
     let members = here.nodes().iter().map(|node| format!("{}={}", node.id(), node.addresses().peer));
     let members = members.collect::<Vec<_>>().join(",");
-    let folder = there.node(1).data_dir().to_owned();
-    let log = there.folder().join("lost.log");
+    let directory = there.node(1).data_dir().to_owned();
+    let log = there.directory().join("lost.log");
     let lost = holdfast_tests::Node::new(
         1,
         holdfast_tests::LoopbackHost::choose().reserve(1).remove(0),
-        folder,
+        directory,
         log,
         vec!["--initial-cluster".into(), members],
     );

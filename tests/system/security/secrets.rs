@@ -29,7 +29,7 @@ async fn a_token_is_in_no_listing_error_metric_log_or_file() {
         .await;
         let refused = Attempt::at(&lock);
         let client = cluster.client(1 + (number % 3) as u64);
-        for answer in [
+        for response in [
             client.acquire(&refused).await.unwrap(),
             client.acquire(&Attempt::at(&lock).with_token(&holder.token)).await.unwrap(),
             client.renew(&refused).await.unwrap(),
@@ -37,19 +37,20 @@ async fn a_token_is_in_no_listing_error_metric_log_or_file() {
             client.acquire(&Attempt::at(&lock).with_token(format!("{}!", holder.token))).await.unwrap(),
             client.lock(&lock).await.unwrap(),
         ] {
-            said.push_str(&format!("{answer:?}\n"));
+            said.push_str(&format!("{response:?}\n"));
         }
         let wrong = json!({ "token": [holder.token], "owner": 1 });
-        let answer = client.post(&format!("/v1/locks/{lock}/acquire"), &wrong, Duration::ZERO).await.unwrap();
-        said.push_str(&format!("{answer:?}\n"));
+        let response =
+            client.post(&format!("/v1/locks/{lock}/acquire"), &wrong, Duration::ZERO).await.unwrap();
+        said.push_str(&format!("{response:?}\n"));
         let looked_up = json!({ "token": holder.token });
         for (path, body) in [("attempt", Some(&looked_up)), ("why", None), ("history", None)] {
             let path = format!("/v1/locks/{lock}/{path}");
-            let answer = match body {
+            let response = match body {
                 Some(body) => client.post(&path, body, Duration::ZERO).await.unwrap(),
                 None => client.get(&path).await.unwrap(),
             };
-            said.push_str(&format!("{answer:?}\n"));
+            said.push_str(&format!("{response:?}\n"));
         }
         tokens.extend([holder.token, waiter.token, refused.token]);
     }
@@ -178,8 +179,8 @@ async fn send_misplaced_token(cluster: &Cluster, node: u64, lock: &str, token: &
         let mut stream = TcpStream::connect(cluster.node(node).addresses().client).await.unwrap();
         stream.write_all(bytes.as_bytes()).await.unwrap();
         stream.shutdown().await.unwrap();
-        let mut answer = Vec::new();
-        let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await;
+        let mut response = Vec::new();
+        let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut response)).await;
         drop(read.expect("it is answered or cut")); // A cut connection is an answer, too.
     }
 }

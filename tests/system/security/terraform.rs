@@ -19,7 +19,7 @@ const APPLY: [&str; 2] = ["apply", "-auto-approve"];
 struct Project {
     tofu: PathBuf,
     secured: Secured,
-    folder: TempDir,
+    directory: TempDir,
     variables: Vec<(&'static str, String)>,
     uploads: Lines<BufReader<ChildStdout>>,
     _server: Child,
@@ -29,8 +29,8 @@ impl Project {
     async fn new(password: &str) -> Option<Self> {
         let tofu = test_support::require_program("tofu")?;
         let secured = Secured::with_text(&section("deploy", "hold = ['prod']")).await;
-        let folder = TempDir::new().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let directory = TempDir::new().unwrap();
+        let path = |name: &str| directory.path().join(name);
         let ca = Authority::create(&path("ca"), Validity::days(9)).unwrap();
         ca.issue(&Subject::node("state", &[]).unwrap(), Validity::days(9), &path("state")).unwrap();
         let mut command = Command::new("python3");
@@ -54,7 +54,7 @@ impl Project {
             ("TF_HTTP_PASSWORD", password.into()),
             ("TF_HTTP_CLIENT_CA_CERTIFICATE_PEM", cas.join("\n")),
         ];
-        Some(Self { tofu, secured, folder, variables, uploads, _server: server })
+        Some(Self { tofu, secured, directory, variables, uploads, _server: server })
     }
 
     fn file(&self, name: &str) -> String {
@@ -64,8 +64,8 @@ impl Project {
     /// Returns the error output if it fails.
     async fn run(&self, args: &[&str]) -> Result<(), String> {
         let mut command = Command::new(&self.tofu);
-        command.args(args).args(["-no-color", "-input=false"]).current_dir(self.folder.path());
-        command.env_clear().env("HOME", self.folder.path()).envs(self.variables.clone());
+        command.args(args).args(["-no-color", "-input=false"]).current_dir(self.directory.path());
+        command.env_clear().env("HOME", self.directory.path()).envs(self.variables.clone());
         let output = command.kill_on_drop(true).output().await.unwrap();
         output.status.success().then_some(()).ok_or_else(|| String::from_utf8_lossy(&output.stderr).into())
     }

@@ -75,8 +75,8 @@ impl Certs {
     }
 
     /// A client with new connections. The folder `.` has no certificate.
-    pub(crate) fn client(&self, folder: &str, node: &Node) -> Client {
-        Client::with_certificates(https(node), &self.path(folder))
+    pub(crate) fn client(&self, directory: &str, node: &Node) -> Client {
+        Client::with_certificates(https(node), &self.path(directory))
     }
 
     pub(crate) async fn ready(&self, node: &Node) {
@@ -94,9 +94,10 @@ fn tool(certs: &Certs, program: &str, line: &str) -> Output {
 }
 
 /// Runs curl, which uses a different TLS library and can present certificates that our client would not load.
-fn curl(certs: &Certs, folder: Option<&str>, line: &str) -> Output {
-    let shown =
-        folder.map(|folder| format!("--cert {folder}/tls.crt --key {folder}/tls.key")).unwrap_or_default();
+fn curl(certs: &Certs, directory: Option<&str>, line: &str) -> Output {
+    let shown = directory
+        .map(|directory| format!("--cert {directory}/tls.crt --key {directory}/tls.key"))
+        .unwrap_or_default();
     tool(certs, "curl", &format!("-sS --noproxy * --max-time 60 --cacert ca.crt {shown} {line}"))
 }
 

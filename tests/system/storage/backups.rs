@@ -51,9 +51,9 @@ fn restore(file: &Path, cluster: &Cluster, more: &[&str]) -> Vec<Value> {
 
 /// Restores the backup on a node whose data directory does not exist yet.
 pub(crate) fn restore_node(file: &Path, cluster: &Cluster, id: u64, more: &[&str]) -> Value {
-    let (list, folder) = (list_of(cluster), cluster.node(id).data_dir().to_str().unwrap().to_owned());
+    let (list, directory) = (list_of(cluster), cluster.node(id).data_dir().to_str().unwrap().to_owned());
     let id = id.to_string();
-    let mut args = vec!["restore", file.to_str().unwrap(), "--node-id", &id, "--data-dir", &folder];
+    let mut args = vec!["restore", file.to_str().unwrap(), "--node-id", &id, "--data-dir", &directory];
     args.extend(["--initial-cluster", &list, "--json"]);
     args.extend(more);
     json_output(&run(&args))
@@ -109,7 +109,7 @@ async fn restore_keeps_holds_queues_and_sessions_and_raises_fences() {
     let busy = tokio::spawn(keep_busy(old.retrying_client(2), stopped));
     let leader = old.leader().await;
     let follower = old.others(leader)[0];
-    let file = old.folder().join("backup");
+    let file = old.directory().join("backup");
     let backup = json_output(&back_up(old.client(follower).url(), &file));
     stop.send_replace(true);
     assert!(busy.await.unwrap() > 0);
@@ -172,7 +172,7 @@ async fn two_restores_of_one_backup_never_share_a_fence() {
     let short = Attempt::at("short").ttl_ms(6_000);
     old.retrying_client(0).acquire(&attempt).await.ok();
     let fence = old.retrying_client(0).acquire(&short).await.ok().fence();
-    let file = old.folder().join("backup");
+    let file = old.directory().join("backup");
     json_output(&back_up(old.client(1).url(), &file));
     old.kill_all();
 
@@ -210,11 +210,11 @@ async fn two_restores_of_one_backup_never_share_a_fence() {
 async fn an_invalid_backup_is_refused_before_any_write() {
     let cluster = Cluster::start(1).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
-    let file = cluster.folder().join("backup");
+    let file = cluster.directory().join("backup");
     json_output(&back_up(cluster.client(1).url(), &file));
     let whole = fs::read(&file).unwrap();
     let place = TempDir::with_prefix("holdfast-test-").unwrap();
-    let folder = place.path().join("new");
+    let directory = place.path().join("new");
     let bad = place.path().join("bad");
     let mut flipped = whole.clone();
     flipped[whole.len() / 2] ^= 1;
@@ -227,22 +227,22 @@ async fn an_invalid_backup_is_refused_before_any_write() {
         (b"something else altogether".to_vec(), "not a Holdfast backup"),
     ];
     let restore = |file: &Path, more: &[&str]| {
-        let (file, folder) = (file.to_str().unwrap(), folder.to_str().unwrap());
-        run(&[&["restore", file, "--data-dir", folder, "--node-id", "1"], more].concat())
+        let (file, directory) = (file.to_str().unwrap(), directory.to_str().unwrap());
+        run(&[&["restore", file, "--data-dir", directory, "--node-id", "1"], more].concat())
     };
     for (bytes, why) in cases {
         fs::write(&bad, bytes).unwrap();
         let output = restore(&bad, &[]);
         assert!(error_of(&output).contains(why), "{why}: {}", error_of(&output));
-        assert!(output.status.code() == Some(1) && !folder.exists());
+        assert!(output.status.code() == Some(1) && !directory.exists());
     }
     let output = restore(&file, &["--initial-cluster", "2=127.0.0.1:1"]);
-    assert!(output.status.code() == Some(64) && !folder.exists(), "{}", error_of(&output));
-    fs::create_dir(&folder).unwrap();
-    fs::write(folder.join("anything"), "").unwrap();
+    assert!(output.status.code() == Some(64) && !directory.exists(), "{}", error_of(&output));
+    fs::create_dir(&directory).unwrap();
+    fs::write(directory.join("anything"), "").unwrap();
     let output = restore(&file, &[]);
     assert!(error_of(&output).contains("anything"), "{}", error_of(&output));
-    assert_eq!((output.status.code(), fs::read_dir(&folder).unwrap().count()), (Some(64), 1));
+    assert_eq!((output.status.code(), fs::read_dir(&directory).unwrap().count()), (Some(64), 1));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -251,8 +251,8 @@ async fn a_failed_backup_keeps_the_previous_file() {
     let Some(disk) = SmallDisk::mount(&place.path().join("disk")) else { return };
     let cluster = Cluster::start(1).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
-    let folder = place.path().join("disk");
-    let file = folder.join("backup");
+    let directory = place.path().join("disk");
+    let file = directory.join("backup");
     let first = json_output(&back_up(cluster.client(1).url(), &file));
     let before = fs::read(&file).unwrap();
     let ballast = disk.fill(0);
@@ -260,12 +260,12 @@ async fn a_failed_backup_keeps_the_previous_file() {
     assert_eq!(output.status.code(), Some(1));
     assert!(error_of(&output).contains("No space left"), "{}", error_of(&output));
     assert_eq!(fs::read(&file).unwrap(), before);
-    assert_eq!(fs::read_dir(&folder).unwrap().count(), 2, "the backup and the ballast");
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 2, "the backup and the ballast");
     fs::remove_file(ballast).unwrap();
     let second = json_output(&back_up(cluster.client(1).url(), &file));
     assert!(second["applied_index"].as_u64() >= first["applied_index"].as_u64());
     let output =
-        run(&["cluster", "backup", folder.to_str().unwrap(), "--endpoints", cluster.client(1).url()]);
+        run(&["cluster", "backup", directory.to_str().unwrap(), "--endpoints", cluster.client(1).url()]);
     assert!(error_of(&output).contains("it is a directory"), "{}", error_of(&output));
 }
 
@@ -273,7 +273,7 @@ async fn a_failed_backup_keeps_the_previous_file() {
 async fn a_backup_can_go_to_pipes_devices_and_symlinks() {
     let cluster = Cluster::start(1).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
-    let (place, url) = (cluster.folder(), cluster.client(1).url().to_owned());
+    let (place, url) = (cluster.directory(), cluster.client(1).url().to_owned());
     let is_whole = |file: &Path| check_file(file).is_ok_and(|summary| summary.header.node == 1);
 
     // When the backup goes to standard output, the summary goes to standard error.
@@ -312,14 +312,14 @@ async fn restore_and_recover_as_root_keep_the_directorys_owner() {
     const SERVICE: (u32, u32) = (4_711, 4_712);
     let cluster = Cluster::start(1).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
-    let file = cluster.folder().join("backup");
+    let file = cluster.directory().join("backup");
     json_output(&back_up(cluster.client(1).url(), &file));
-    let folder = cluster.folder().join("of a service");
-    fs::create_dir(&folder).unwrap();
-    if !test_support::require(chown(&folder, Some(SERVICE.0), Some(SERVICE.1)).is_ok(), "root") {
+    let directory = cluster.directory().join("of a service");
+    fs::create_dir(&directory).unwrap();
+    if !test_support::require(chown(&directory, Some(SERVICE.0), Some(SERVICE.1)).is_ok(), "root") {
         return;
     }
-    let path = folder.to_str().unwrap();
+    let path = directory.to_str().unwrap();
     let lost = Setup::nodes(3).make(); // Its nodes are never started.
     let list = list_of(&lost);
     let args = ["--data-dir", path, "--node-id", "1", "--json"];
@@ -327,7 +327,7 @@ async fn restore_and_recover_as_root_keep_the_directorys_owner() {
         &run(&[&["restore", file.to_str().unwrap(), "--initial-cluster", &list], &args[..]].concat()),
     );
     let check = |after: &str| {
-        let files: Vec<_> = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
+        let files: Vec<_> = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert!(files.len() > 3, "{files:?}");
         for file in files {
             let found = fs::metadata(&file).unwrap();
@@ -339,8 +339,8 @@ async fn restore_and_recover_as_root_keep_the_directorys_owner() {
     check("recover");
 }
 
-fn files_of(folder: &Path, node: u64) -> Vec<String> {
-    let names = fs::read_dir(folder).into_iter().flatten();
+fn files_of(directory: &Path, node: u64) -> Vec<String> {
+    let names = fs::read_dir(directory).into_iter().flatten();
     let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut own: Vec<_> = names.filter(|name| name.split('-').nth(2) == Some(&node.to_string())).collect();
     own.sort_unstable();
@@ -372,19 +372,19 @@ async fn a_backup_that_is_due_at_startup_waits_for_a_leader() {
 #[tokio::test]
 async fn scheduled_backups_run_on_each_node_and_keep_the_newest() {
     let place = TempDir::with_prefix("holdfast-test-").unwrap();
-    let folder = place.path().join("backups");
-    let args = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap(), "--backup-keep", "2"];
+    let directory = place.path().join("backups");
+    let args = ["--backup-every", "1s", "--backup-dir", directory.to_str().unwrap(), "--backup-keep", "2"];
     let args = args.map(str::to_owned).to_vec();
     let cluster = Setup { args, ..Setup::nodes(2) }.start().await;
     let fence = cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok().fence();
-    fs::create_dir_all(&folder).unwrap();
-    fs::write(folder.join("of-somebody-else"), "").unwrap();
+    fs::create_dir_all(&directory).unwrap();
+    fs::write(directory.join("of-somebody-else"), "").unwrap();
     for node in cluster.ids() {
         let first =
-            eventually(PATIENCE, "there is a backup", async || files_of(&folder, node).first().cloned());
+            eventually(PATIENCE, "there is a backup", async || files_of(&directory, node).first().cloned());
         let first = first.await;
         eventually(PATIENCE, "the first one has gone", async || {
-            let files = files_of(&folder, node);
+            let files = files_of(&directory, node);
             let whole = files.iter().filter(|name| name.ends_with(".hfbackup")).count();
             assert!(whole <= 3, "{files:?}"); // One more, for as long as it takes to remove the oldest.
             (!files.contains(&first) && whole == 2).then_some(())
@@ -396,9 +396,9 @@ async fn scheduled_backups_run_on_each_node_and_keep_the_newest() {
         assert_eq!(cluster.client(node).metric("holdfast_backup_failures_total").await, Some(0.0));
     }
     cluster.kill_all();
-    assert!(folder.join("of-somebody-else").exists());
-    let newest = files_of(&folder, 1).into_iter().rfind(|name| name.ends_with(".hfbackup")).unwrap();
-    let restored = restore(&folder.join(newest), &Setup::nodes(1).make(), &[]);
+    assert!(directory.join("of-somebody-else").exists());
+    let newest = files_of(&directory, 1).into_iter().rfind(|name| name.ends_with(".hfbackup")).unwrap();
+    let restored = restore(&directory.join(newest), &Setup::nodes(1).make(), &[]);
     assert!(restored[0]["fences_above"].as_u64().unwrap() > fence);
     assert_eq!(restored[0]["locks_held"], 1);
 }
@@ -406,9 +406,10 @@ async fn scheduled_backups_run_on_each_node_and_keep_the_newest() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_scheduled_backup_is_logged_and_counted() {
     let place = TempDir::with_prefix("holdfast-test-").unwrap();
-    let folder = place.path().join("in the way");
-    fs::write(&folder, "").unwrap();
-    let args = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap()].map(str::to_owned).to_vec();
+    let directory = place.path().join("in the way");
+    fs::write(&directory, "").unwrap();
+    let args =
+        ["--backup-every", "1s", "--backup-dir", directory.to_str().unwrap()].map(str::to_owned).to_vec();
     let cluster = Setup { args, ..Setup::nodes(1) }.start().await;
     eventually(PATIENCE, "failures are counted", async || {
         cluster.client(1).metric("holdfast_backup_failures_total").await.filter(|failures| *failures >= 2.0)
@@ -416,8 +417,8 @@ async fn a_failed_scheduled_backup_is_logged_and_counted() {
     .await;
     assert!(cluster.node(1).log().contains("a backup has failed"));
     assert!(cluster.node(1).is_ready().await);
-    fs::remove_file(&folder).unwrap();
-    eventually(PATIENCE, "a backup is taken", async || files_of(&folder, 1).first().cloned()).await;
+    fs::remove_file(&directory).unwrap();
+    eventually(PATIENCE, "a backup is taken", async || files_of(&directory, 1).first().cloned()).await;
 }
 
 /// Holds many locks with long names, so that a backup exceeds the socket buffers.
@@ -451,15 +452,15 @@ fn node_has(stream: &TcpStream) -> bool {
 
 /// Reads a piece at a time, with pauses, until the answer ends or the connection is cut.
 async fn read_slowly(mut stream: TcpStream) -> Vec<u8> {
-    let (mut answer, mut piece) = (Vec::new(), vec![0; 0x4_0000]);
-    while !answer.ends_with(b"\r\n0\r\n\r\n") {
+    let (mut response, mut piece) = (Vec::new(), vec![0; 0x4_0000]);
+    while !response.ends_with(b"\r\n0\r\n\r\n") {
         match stream.read(&mut piece).await {
-            Ok(len) if len > 0 => answer.extend_from_slice(&piece[..len]),
+            Ok(len) if len > 0 => response.extend_from_slice(&piece[..len]),
             Ok(_) | Err(_) => break,
         }
         let_pass(Duration::from_millis(50)).await;
     }
-    answer
+    response
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -467,7 +468,7 @@ async fn a_slow_reader_gets_its_backup_and_a_stalled_one_is_cut() {
     let cluster = Cluster::start(1).await;
     fill(&cluster).await;
     // A first backup fills the allocator's pools before memory is measured.
-    json_output(&back_up(cluster.client(1).url(), &cluster.folder().join("first")));
+    json_output(&back_up(cluster.client(1).url(), &cluster.directory().join("first")));
     let memory = async || cluster.client(1).metric("process_resident_memory_bytes").await.unwrap();
     let memory_before = memory().await;
     let mut silent = ask_for_a_backup(&cluster).await;
@@ -490,13 +491,13 @@ async fn a_slow_reader_gets_its_backup_and_a_stalled_one_is_cut() {
     assert!(silent.read_to_end(&mut rest).await.is_err(), "{} bytes end as if they were all", rest.len());
     // Both backups have freed their slots.
     let _others = [ask_for_a_backup(&cluster).await];
-    json_output(&back_up(cluster.client(1).url(), &cluster.folder().join("backup")));
+    json_output(&back_up(cluster.client(1).url(), &cluster.directory().join("backup")));
 }
 
 #[tokio::test]
 async fn restore_reads_the_configuration_file_and_prints_the_members() {
     let cluster = Cluster::start(1).await;
-    let backup = cluster.folder().join("backup");
+    let backup = cluster.directory().join("backup");
     json_output(&back_up(cluster.client(1).url(), &backup));
     let listed = "initial_cluster = '1=a:1,2=b:1'\ncerts = 'missing'";
     let joined = "join = 'http://a:2'";

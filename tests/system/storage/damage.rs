@@ -13,8 +13,8 @@ const LONG_MS: u64 = 600_000;
 /// The log's high-water mark covers entries that are older than this.
 const MARKED_AFTER: Duration = Duration::from_millis(1_500);
 
-fn log_files(folder: &Path) -> Vec<PathBuf> {
-    let mut files: Vec<_> = fs::read_dir(folder)
+fn log_files(directory: &Path) -> Vec<PathBuf> {
+    let mut files: Vec<_> = fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.file_name().is_some_and(|name| name.to_string_lossy().starts_with("log-")))

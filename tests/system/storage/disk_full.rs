@@ -173,16 +173,16 @@ async fn a_single_node_recovers_from_a_full_disk() {
 
     let ballast = disk.fill(0);
     let refused = eventually(PATIENCE, "nothing is acknowledged any more", async || {
-        let answer = client.renew(&hold).await.unwrap();
-        (!answer.is_ok()).then_some(answer)
+        let response = client.renew(&hold).await.unwrap();
+        (!response.is_ok()).then_some(response)
     })
     .await;
     assert!([503, 504].contains(&refused.status), "{refused:?}");
     for _ in 0..3 {
-        let answer = client.acquire(&Attempt::at("new")).await.unwrap();
-        assert_eq!((answer.status, answer.code()), (503, "no_space"));
-        let answer = client.release(&hold).await.unwrap();
-        assert!([503, 504].contains(&answer.status), "{answer:?}");
+        let response = client.acquire(&Attempt::at("new")).await.unwrap();
+        assert_eq!((response.status, response.code()), (503, "no_space"));
+        let response = client.release(&hold).await.unwrap();
+        assert!([503, 504].contains(&response.status), "{response:?}");
     }
     assert!(!node.is_ready().await);
 

@@ -28,7 +28,7 @@ async fn every_success_response_is_sent_after_its_fsync() {
         return;
     }
     let cluster = Cluster::start(1).await;
-    let trace = Trace::of(cluster.node(1), cluster.folder().join("trace")).await;
+    let trace = Trace::of(cluster.node(1), cluster.directory().join("trace")).await;
     let mut clients = JoinSet::new();
     let name = |client: usize, number: usize| format!("durable-{client}-{number}-");
     for client in 0..CLIENTS {
@@ -51,7 +51,7 @@ async fn every_success_response_is_sent_after_its_fsync() {
 
 /// Counts the successful responses for the lock. Each must follow the sync of a new log entry for that lock.
 fn successes_after_their_sync(events: &[Event], lock: &str) -> usize {
-    let (mut written, mut synced, mut answered) = (0, 0, 0);
+    let (mut written, mut synced, mut responded) = (0, 0, 0);
     let mut syncing: BTreeMap<&str, usize> = BTreeMap::new();
     for event in events {
         match event {
@@ -59,8 +59,11 @@ fn successes_after_their_sync(events: &[Event], lock: &str) -> usize {
             Event::Write { to, bytes }
                 if !is_log(to) && contains(bytes, "HTTP/1.1 200") && contains(bytes, lock) =>
             {
-                answered += 1;
-                assert!(synced >= answered, "{lock}: success {answered} left after {synced} synced entries");
+                responded += 1;
+                assert!(
+                    synced >= responded,
+                    "{lock}: success {responded} left after {synced} synced entries"
+                );
             }
             Event::Write { .. } => {}
             Event::SyncBegun { of } => {
@@ -69,11 +72,11 @@ fn successes_after_their_sync(events: &[Event], lock: &str) -> usize {
             Event::SyncDone { of } => synced = synced.max(syncing.remove(of.as_str()).unwrap_or(0)),
         }
     }
-    answered
+    responded
 }
 
 /// Kind and flags of a frame that answers a request for a vote; see `docs/internals/peer-protocol.md`.
-const VOTE_ANSWER: [u8; 2] = [2, 1];
+const VOTE_RESPONSE: [u8; 2] = [2, 1];
 /// The magic bytes and record kind of a vote in the log.
 const VOTE_RECORD: [u8; 3] = [b'H', b'R', 2];
 /// The offset of the kind and flags in a frame.
@@ -87,7 +90,7 @@ async fn a_vote_response_is_sent_after_its_fsync() {
     let cluster = Cluster::start(3).await;
     let mut traces = BTreeMap::new();
     for id in 1..=3 {
-        let output = cluster.folder().join(format!("trace-{id}"));
+        let output = cluster.directory().join(format!("trace-{id}"));
         traces.insert(id, Trace::of(cluster.node(id), output).await);
     }
     // The leader is looked up only now, because attaching strace may have caused an election.
@@ -109,7 +112,7 @@ fn votes_after_their_sync(events: &[Event]) -> usize {
                 written += bytes.windows(3).filter(|window| *window == VOTE_RECORD).count();
             }
             Event::Write { bytes, .. }
-                if bytes.get(FRAME_KIND_AT..FRAME_KIND_AT + 2) == Some(&VOTE_ANSWER) =>
+                if bytes.get(FRAME_KIND_AT..FRAME_KIND_AT + 2) == Some(&VOTE_RESPONSE) =>
             {
                 assert_eq!(synced, written, "a vote was given while its record was not synced");
                 given += usize::from(synced > 0);

@@ -12,7 +12,7 @@ async fn take_locks(client: Client) -> Vec<Attempt> {
     loop {
         let attempt = Attempt::at(format!("lock-{}", granted.len())).ttl_ms(LONG_MS);
         match client.acquire(&attempt).await {
-            Ok(answer) if answer.is_ok() => granted.push(attempt),
+            Ok(response) if response.is_ok() => granted.push(attempt),
             _ => return granted,
         }
     }
@@ -25,7 +25,7 @@ async fn a_moved_data_directory_stops_the_node_without_data_loss() {
     let first = Attempt::at("first").ttl_ms(LONG_MS);
     node.client().acquire(&first).await.unwrap().ok();
     let busy = tokio::spawn(take_locks(node.client()));
-    let elsewhere = cluster.folder().join("elsewhere");
+    let elsewhere = cluster.directory().join("elsewhere");
     fs::rename(node.data_dir(), &elsewhere).unwrap();
 
     assert_eq!(node.exited(PATIENCE).await.code(), Some(1));

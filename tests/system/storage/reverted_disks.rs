@@ -11,7 +11,7 @@ use crate::redis::ask_until_served;
 /// Returns a running cluster with reverted disks, and the highest fence that it has forgotten.
 async fn reverted() -> (Cluster, u64) {
     let cluster = Setup::nodes(3).with_redis().start().await;
-    let snapshot = |id: u64| cluster.folder().join(format!("snapshot-{id}"));
+    let snapshot = |id: u64| cluster.directory().join(format!("snapshot-{id}"));
     assert_eq!(redis(&cluster, "SET counter 1").await, "OK");
     cluster.kill_all();
     for node in cluster.nodes() {
@@ -49,7 +49,7 @@ async fn fences_fall_after_a_disk_rollback_until_a_restore_raises_them() {
     let early = Attempt::at("payouts").ttl_ms(600_000);
     assert!(cluster.retrying_client(0).acquire(&early).await.ok().fence() < forgotten);
 
-    let file = cluster.folder().join("reverted.hfbackup");
+    let file = cluster.directory().join("reverted.hfbackup");
     json_output(&back_up(cluster.client(1).url(), &file));
     cluster.kill_all();
     for node in cluster.nodes() {
@@ -68,8 +68,8 @@ async fn fences_fall_after_a_disk_rollback_until_a_restore_raises_them() {
 async fn a_recovery_raises_the_fences_after_a_disk_rollback() {
     let (cluster, forgotten) = reverted().await;
     cluster.kill_all();
-    let folder = cluster.node(1).data_dir().to_str().unwrap();
-    json_output(&run(&["recover", "--data-dir", folder, "--node-id", "1", "--yes", "--json"]));
+    let directory = cluster.node(1).data_dir().to_str().unwrap();
+    json_output(&run(&["recover", "--data-dir", directory, "--node-id", "1", "--yes", "--json"]));
     cluster.node(1).start();
     cluster.node(1).ready(PATIENCE).await;
     assert!(cluster.retrying_client(0).acquire(&Attempt::at("payouts")).await.ok().fence() > forgotten);

@@ -14,7 +14,7 @@ const CLIENTS: usize = 64;
 /// Set `HOLDFAST_TEST_OPERATIONS` to run more operations (docs/internals/testing.md).
 const OPERATIONS_VARIABLE: &str = "HOLDFAST_TEST_OPERATIONS";
 const OPERATIONS_DEFAULT: usize = 36_000;
-const FOLDER_BYTES_MAX: u64 = 256 << 20;
+const DIRECTORY_BYTES_MAX: u64 = 256 << 20;
 
 fn operations() -> usize {
     let given = std::env::var(OPERATIONS_VARIABLE).ok();
@@ -37,17 +37,17 @@ async fn operate(clients: Vec<Client>, number: usize, done: Arc<AtomicUsize>, wa
     }
 }
 
-fn file_names(folder: &Path) -> Vec<String> {
-    let names = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name());
+fn file_names(directory: &Path) -> Vec<String> {
+    let names = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name());
     names.map(|name| name.to_string_lossy().into_owned()).collect()
 }
 
-fn folder_bytes(folder: &Path) -> u64 {
-    fs::read_dir(folder)
+fn directory_bytes(directory: &Path) -> u64 {
+    fs::read_dir(directory)
         .unwrap()
         .map(|entry| entry.unwrap())
         .map(|entry| match entry.metadata() {
-            Ok(of) if of.is_dir() => folder_bytes(&entry.path()),
+            Ok(of) if of.is_dir() => directory_bytes(&entry.path()),
             Ok(of) => of.len(),
             Err(_) => 0, // Removed meanwhile.
         })
@@ -112,8 +112,8 @@ async fn a_follower_catches_up_by_snapshot_and_disk_use_stays_bounded() {
         assert_eq!(node.client().lock("held").await.unwrap().ok().held_fence(), Some(fence));
         let again = Attempt::at("done").once_ms(86_400_000);
         assert_eq!(node.client().acquire(&again).await.unwrap().code(), "already_done");
-        let bytes = folder_bytes(node.data_dir());
-        assert!(bytes < FOLDER_BYTES_MAX, "node {} has {bytes} bytes", node.id());
+        let bytes = directory_bytes(node.data_dir());
+        assert!(bytes < DIRECTORY_BYTES_MAX, "node {} has {bytes} bytes", node.id());
     }
 
     for work in ["build", "send", "install"] {

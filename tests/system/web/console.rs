@@ -5,8 +5,8 @@ mod failover;
 mod hostile;
 mod layout;
 mod on_call;
+mod permissions;
 mod questions;
-mod rights;
 mod scale;
 mod scenes;
 

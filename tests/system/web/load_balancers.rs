@@ -53,15 +53,15 @@ impl Nodes {
 struct Balancer {
     process: Child,
     client: Client,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Balancer {
-    fn start(mut command: Command, folder: TempDir, at: SocketAddr) -> Self {
-        let log = File::create(folder.path().join("log")).unwrap();
-        command.current_dir(folder.path());
+    fn start(mut command: Command, directory: TempDir, at: SocketAddr) -> Self {
+        let log = File::create(directory.path().join("log")).unwrap();
+        command.current_dir(directory.path());
         command.stdin(Stdio::null()).stdout(log.try_clone().unwrap()).stderr(log);
-        Self { process: command.spawn().unwrap(), client: Client::new(format!("http://{at}")), folder }
+        Self { process: command.spawn().unwrap(), client: Client::new(format!("http://{at}")), directory }
     }
 
     /// Whether an acquire and a release succeed through the load balancer, for a lock name that contains a slash.
@@ -69,8 +69,8 @@ impl Balancer {
         // Use a short TTL, because the release may go to the node that is not ready.
         let attempt = Attempt::at("jobs/nightly").ttl_ms(1_000);
         let acquired = self.client.acquire(&attempt).await;
-        acquired.is_ok_and(|answer| answer.is_ok())
-            && self.client.release(&attempt).await.is_ok_and(|answer| answer.is_ok())
+        acquired.is_ok_and(|response| response.is_ok())
+            && self.client.release(&attempt).await.is_ok_and(|response| response.is_ok())
     }
 
     /// Waits for enough consecutive successes, and for one request that waits longer than a health check interval.
@@ -98,7 +98,7 @@ impl Drop for Balancer {
         let _ = self.process.kill();
         let _ = self.process.wait();
         if std::thread::panicking() {
-            eprintln!("{}", fs::read_to_string(self.folder.path().join("log")).unwrap_or_default());
+            eprintln!("{}", fs::read_to_string(self.directory.path().join("log")).unwrap_or_default());
         }
     }
 }
@@ -108,15 +108,15 @@ fn place() -> (TempDir, SocketAddr) {
 }
 
 fn haproxy(program: &Path, lines: &str, nodes: &Nodes) -> Balancer {
-    let (folder, at) = place();
-    fs::write(folder.path().join("haproxy.cfg"), nodes.fill_in(lines, at)).unwrap();
+    let (directory, at) = place();
+    fs::write(directory.path().join("haproxy.cfg"), nodes.fill_in(lines, at)).unwrap();
     let mut command = Command::new(program);
     command.args(["-db", "-f", "haproxy.cfg"]);
-    Balancer::start(command, folder, at)
+    Balancer::start(command, directory, at)
 }
 
 fn nginx(program: &Path, lines: &str, nodes: &Nodes) -> Balancer {
-    let (folder, at) = place();
+    let (directory, at) = place();
     let lines = nodes.fill_in(lines, at);
     // Run as a single process that is easy to kill, with all its files in the temporary directory.
     let temporary =
@@ -125,22 +125,22 @@ fn nginx(program: &Path, lines: &str, nodes: &Nodes) -> Balancer {
         "daemon off;\nmaster_process off;\npid pid;\nerror_log stderr;\nevents {{}}\nhttp {{\naccess_log off;\n{}{lines}}}\n",
         temporary.concat()
     );
-    fs::write(folder.path().join("nginx.conf"), config).unwrap();
+    fs::write(directory.path().join("nginx.conf"), config).unwrap();
     let mut command = Command::new(program);
-    command.arg("-p").arg(folder.path()).args(["-c", "nginx.conf", "-e", "stderr"]);
-    Balancer::start(command, folder, at)
+    command.arg("-p").arg(directory.path()).args(["-c", "nginx.conf", "-e", "stderr"]);
+    Balancer::start(command, directory, at)
 }
 
 fn traefik(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
-    let (folder, at) = place();
+    let (directory, at) = place();
     let [process, routes] = lines else { panic!("the page has two files for Traefik") };
     let process = process.replace(":7100", &at.to_string()).replace("/etc/traefik/", "");
     let process = process + "global: {checkNewVersion: false}\n"; // It asks its makers otherwise.
-    fs::write(folder.path().join("traefik.yml"), process).unwrap();
-    fs::write(folder.path().join("holdfast.yml"), nodes.fill_in(routes, at)).unwrap();
+    fs::write(directory.path().join("traefik.yml"), process).unwrap();
+    fs::write(directory.path().join("holdfast.yml"), nodes.fill_in(routes, at)).unwrap();
     let mut command = Command::new(program);
     command.arg("--configFile=traefik.yml");
-    Balancer::start(command, folder, at)
+    Balancer::start(command, directory, at)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -137,17 +137,17 @@ fn zookeeper(programs: &Programs, data: &Path) -> Result<Launched, StartError> {
         .collect();
     let mut processes = Vec::new();
     for (node, client) in clients.iter().enumerate() {
-        let folder = data.join(node.to_string());
+        let directory = data.join(node.to_string());
         let config = data.join(format!("{node}.cfg"));
         // The times are those of the sample configuration. The limit of 60 connections per address is off, because
         // all clients are local. The admin server is off, because its port is fixed.
         let text = format!(
             "tickTime=2000\ninitLimit=10\nsyncLimit=5\ndataDir={}\nclientPort={client}\n\
              clientPortAddress=127.0.0.1\nmaxClientCnxns=0\nadmin.enableServer=false\n{servers}",
-            folder.display()
+            directory.display()
         );
-        std::fs::create_dir(&folder).map_err(StartError::io("create a directory for ZooKeeper"))?;
-        std::fs::write(folder.join("myid"), (node + 1).to_string())
+        std::fs::create_dir(&directory).map_err(StartError::io("create a directory for ZooKeeper"))?;
+        std::fs::write(directory.join("myid"), (node + 1).to_string())
             .and_then(|()| std::fs::write(&config, text))
             .map_err(StartError::io("write ZooKeeper's configuration"))?;
         let mut command = java(&programs.zookeeper, "org.apache.zookeeper.server.quorum.QuorumPeerMain");
@@ -161,11 +161,11 @@ fn redis(programs: &Programs, data: &Path, count: usize, options: &[&str]) -> Re
     let [ports] = free_ports(count);
     let mut processes = Vec::new();
     for (node, port) in ports.iter().enumerate() {
-        let folder = data.join(node.to_string());
-        std::fs::create_dir(&folder).map_err(StartError::io("create a directory for Redis"))?;
+        let directory = data.join(node.to_string());
+        std::fs::create_dir(&directory).map_err(StartError::io("create a directory for Redis"))?;
         let mut command = Command::new(&programs.redis);
         command.args(["--bind", "127.0.0.1", "--port", &port.to_string()]);
-        command.arg("--dir").arg(folder).args(options);
+        command.arg("--dir").arg(directory).args(options);
         processes.push(start(command, data, node)?);
     }
     Ok(Launched::new(processes, "redis://", &ports))

@@ -37,8 +37,8 @@ where
         outgoing.try_send(first).expect("the channel is empty");
         let requests = stream::poll_fn(move |context| requests.poll_recv(context));
         let codec = ProstCodec::<Q, A>::default();
-        let answer = grpc.streaming(Request::new(requests), path, codec).await.map_err(refused)?;
-        Ok(Self { outgoing, incoming: answer.into_inner() })
+        let response = grpc.streaming(Request::new(requests), path, codec).await.map_err(refused)?;
+        Ok(Self { outgoing, incoming: response.into_inner() })
     }
 
     pub(crate) async fn send(&self, request: Q) -> Result<(), TargetError> {

@@ -54,9 +54,9 @@ impl Queue {
             None => self.watch.insert(rpc.watch(create).await?),
         };
         loop {
-            let answer = stream.receive().await?;
-            if answer.events.iter().any(super::proto::Event::is_deletion) {
-                let cancel = Some(WatchCancelRequest { watch_id: answer.watch_id });
+            let response = stream.receive().await?;
+            if response.events.iter().any(super::proto::Event::is_deletion) {
+                let cancel = Some(WatchCancelRequest { watch_id: response.watch_id });
                 return stream.send(WatchRequest { create: None, cancel }).await;
             }
         }
@@ -67,17 +67,17 @@ impl Queue {
 async fn enter(session: &Session, name: &str, owner: &str) -> Result<(Held, Option<i64>), TargetError> {
     let key = format!("{name}/{:x}", session.lease).into_bytes();
     let put = PutRequest { key: key.clone(), value: owner.into(), lease: session.lease };
-    let answer = session.rpc.transact(TxnRequest {
+    let response = session.rpc.transact(TxnRequest {
         compare: vec![Compare::created_at(key.clone(), 0)],
         success: vec![Request::Put(put).into(), Request::Range(first_of(name)).into()],
         failure: Vec::new(),
     });
-    let answer = answer.await?;
-    if !answer.succeeded {
+    let response = response.await?;
+    if !response.succeeded {
         return Err(TargetError::Refused("this client is in the queue already".into()));
     }
-    let revision = answer.header.map_or(0, |header| header.revision);
-    let ranges = answer.responses.into_iter().filter_map(|response| response.range);
+    let revision = response.header.map_or(0, |header| header.revision);
+    let ranges = response.responses.into_iter().filter_map(|response| response.range);
     let first = ranges.flat_map(|range| range.kvs).next().map(|first| first.create_revision);
     Ok((Held { key, revision }, first))
 }
@@ -93,9 +93,9 @@ async fn before(rpc: &Rpc, name: &str, revision: i64) -> Result<Option<(KeyValue
         max_create_revision: revision - 1,
         ..all_of(name)
     };
-    let answer = rpc.range(last).await?;
-    let seen_at = answer.header.map_or(0, |header| header.revision);
-    Ok(answer.kvs.into_iter().next().map(|key| (key, seen_at)))
+    let response = rpc.range(last).await?;
+    let seen_at = response.header.map_or(0, |header| header.revision);
+    Ok(response.kvs.into_iter().next().map(|key| (key, seen_at)))
 }
 
 /// Builds a range request for at most one key with the prefix `NAME/`.

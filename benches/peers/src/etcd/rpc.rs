@@ -72,8 +72,8 @@ impl Rpc {
     {
         let mut grpc = self.ready().await?;
         let codec = ProstCodec::<Q, A>::default();
-        let answer = grpc.unary(Request::new(request), PathAndQuery::from_static(path), codec).await;
-        answer.map(tonic::Response::into_inner).map_err(refused)
+        let response = grpc.unary(Request::new(request), PathAndQuery::from_static(path), codec).await;
+        response.map(tonic::Response::into_inner).map_err(refused)
     }
 
     async fn duplex<Q, A>(&self, path: &'static str, first: Q) -> Result<Duplex<Q, A>, TargetError>

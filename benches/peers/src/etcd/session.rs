@@ -27,18 +27,18 @@ impl Session {
     /// Sends one keep-alive for the lease.
     pub(crate) async fn renew(&mut self) -> Result<(), TargetError> {
         let request = LeaseKeepAliveRequest { id: self.lease };
-        let answer = match &mut self.keep_alive {
+        let response = match &mut self.keep_alive {
             Some(stream) => {
                 stream.send(request).await?;
                 stream.receive().await?
             }
             None => self.keep_alive.insert(self.rpc.keep_alive(request).await?).receive().await?,
         };
-        if answer.ttl > 0 { Ok(()) } else { Err(TargetError::Refused("the lease is over".into())) }
+        if response.ttl > 0 { Ok(()) } else { Err(TargetError::Refused("the lease is over".into())) }
     }
     /// Reads an existing key. Reads in etcd are linearizable by default.
     pub(crate) async fn read(&self, key: Vec<u8>) -> Result<(), TargetError> {
-        let answer = self.rpc.range(RangeRequest { key, ..RangeRequest::default() }).await?;
-        if answer.kvs.is_empty() { Err(TargetError::Refused("the key is gone".into())) } else { Ok(()) }
+        let response = self.rpc.range(RangeRequest { key, ..RangeRequest::default() }).await?;
+        if response.kvs.is_empty() { Err(TargetError::Refused("the key is gone".into())) } else { Ok(()) }
     }
 }

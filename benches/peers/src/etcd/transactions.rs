@@ -39,16 +39,16 @@ impl TransactionClient {
         let key = name.as_bytes().to_vec();
         let put =
             PutRequest { key: key.clone(), value: self.owner.clone().into(), lease: self.session.lease };
-        let answer = self.session.rpc.transact(TxnRequest {
+        let response = self.session.rpc.transact(TxnRequest {
             compare: vec![Compare::created_at(key.clone(), 0)],
             success: vec![Request::Put(put).into()],
             failure: Vec::new(),
         });
-        let answer = answer.await?;
-        if !answer.succeeded {
+        let response = response.await?;
+        if !response.succeeded {
             return Err(TargetError::Refused("the lock is held".into()));
         }
-        Ok(Held { key, revision: answer.header.map_or(0, |header| header.revision) })
+        Ok(Held { key, revision: response.header.map_or(0, |header| header.revision) })
     }
 }
 
@@ -77,11 +77,11 @@ impl LockClient for TransactionClient {
     async fn release(&mut self) -> Result<(), TargetError> {
         let held = self.held.take().ok_or_else(|| TargetError::Refused("nothing is held".into()))?;
         let delete = DeleteRangeRequest { key: held.key.clone() };
-        let answer = self.session.rpc.transact(TxnRequest {
+        let response = self.session.rpc.transact(TxnRequest {
             compare: vec![Compare::created_at(held.key, held.revision)],
             success: vec![Request::Delete(delete).into()],
             failure: Vec::new(),
         });
-        if answer.await?.succeeded { Ok(()) } else { Err(TargetError::Refused("the lock was lost".into())) }
+        if response.await?.succeeded { Ok(()) } else { Err(TargetError::Refused("the lock was lost".into())) }
     }
 }

@@ -42,9 +42,9 @@ impl RedlockClient {
     /// Sends the request to all masters at once. An error counts as a refusal.
     async fn majority_agrees(&mut self, request: Request) -> bool {
         let (name, value, ttl) = (&self.name, &self.value, self.ttl);
-        let answers =
+        let responses =
             join_all(self.masters.iter_mut().map(|master| master.send(request, name, value, ttl))).await;
-        answers.iter().filter(|answer| matches!(answer, Ok(true))).count() > self.masters.len() / 2
+        responses.iter().filter(|response| matches!(response, Ok(true))).count() > self.masters.len() / 2
     }
 
     /// Releases the partial grants if there is no majority.

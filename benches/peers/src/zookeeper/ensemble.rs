@@ -35,9 +35,9 @@ pub(crate) async fn leads(address: &str) -> Result<bool, TargetError> {
     let asked = async {
         let mut stream = TcpStream::connect(address).await?;
         stream.write_all(b"srvr").await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        Ok::<_, std::io::Error>(answer)
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await?;
+        Ok::<_, std::io::Error>(response)
     };
     let unreachable =
         |error: std::io::Error| TargetError::Unreachable { address: address.into(), why: error.to_string() };

@@ -77,8 +77,8 @@ fn overwrite(buffer: &mut String, text: Arguments) {
     buffer.write_fmt(text).expect("writing to a string cannot fail");
 }
 
-fn parse<T: DeserializeOwned>(answer: &[u8]) -> Result<T, TargetError> {
-    serde_json::from_slice(answer)
+fn parse<T: DeserializeOwned>(response: &[u8]) -> Result<T, TargetError> {
+    serde_json::from_slice(response)
         .map_err(|error| TargetError::Refused(format!("unexpected response: {error}")))
 }
 

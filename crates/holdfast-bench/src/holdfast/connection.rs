@@ -29,7 +29,7 @@ pub(crate) struct Connection {
 
 /// A complete response.
 #[derive(Debug, PartialEq, Eq)]
-struct Answer {
+struct Response {
     status: u16,
     /// The position of the body in the read buffer.
     body: Range<usize>,
@@ -71,12 +71,12 @@ impl Connection {
         self.outgoing.extend_from_slice(body);
         self.stream.write_all(&self.outgoing).await.map_err(|error| broken(&explain(&error)))?;
         self.stream.flush().await.map_err(|error| broken(&explain(&error)))?;
-        let answer = self.answer().await?;
-        let body = &self.incoming[answer.body];
-        if answer.status == OK { Ok(body) } else { Err(refused(answer.status, body)) }
+        let response = self.response().await?;
+        let body = &self.incoming[response.body];
+        if response.status == OK { Ok(body) } else { Err(refused(response.status, body)) }
     }
 
-    async fn answer(&mut self) -> Result<Answer, TargetError> {
+    async fn response(&mut self) -> Result<Response, TargetError> {
         self.incoming.clear();
         loop {
             self.incoming.reserve(READ_LEN);
@@ -85,15 +85,15 @@ impl Connection {
                 Ok(_) => {}
                 Err(error) => return Err(broken(&explain(&error))),
             }
-            if let Some(answer) = parse(&self.incoming)? {
-                return Ok(answer);
+            if let Some(response) = parse(&self.incoming)? {
+                return Ok(response);
             }
         }
     }
 }
 
 /// Returns `None` while the response is incomplete.
-fn parse(bytes: &[u8]) -> Result<Option<Answer>, TargetError> {
+fn parse(bytes: &[u8]) -> Result<Option<Response>, TargetError> {
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut head = httparse::Response::new(&mut headers);
     let parsed = head.parse(bytes).map_err(|error| broken(&format!("invalid HTTP response: {error}")))?;
@@ -104,7 +104,7 @@ fn parse(bytes: &[u8]) -> Result<Option<Answer>, TargetError> {
         length.ok_or_else(|| broken("missing Content-Length header; check whether a proxy removed it"))?;
     let body = head_len..head_len + length;
     let status = head.code.expect("a whole head has a status");
-    Ok((body.end <= bytes.len()).then_some(Answer { status, body }))
+    Ok((body.end <= bytes.len()).then_some(Response { status, body }))
 }
 
 fn refused(status: u16, body: &[u8]) -> TargetError {
@@ -129,7 +129,7 @@ mod tests {
             assert_eq!(parse(&whole[..end]), Ok(None), "after {end} bytes");
         }
         let body = whole.len() - 2..whole.len();
-        assert_eq!(parse(whole), Ok(Some(Answer { status: 409, body })));
+        assert_eq!(parse(whole), Ok(Some(Response { status: 409, body })));
     }
 
     #[test]

@@ -5,8 +5,8 @@ use reqwest::Method;
 
 use crate::client::Client;
 use crate::http::request::Request;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
+use crate::model::response::Answer;
 
 impl Client {
     /// Returns this client's authenticated identity and its permissions.

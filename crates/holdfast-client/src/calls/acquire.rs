@@ -8,9 +8,9 @@ use super::grant::GrantBody;
 use super::target::Target;
 use crate::client::Client;
 use crate::http::request::lock_name;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::{Acquire, Consistency, HoldOptions, Share, Wait, fresh_token};
+use crate::model::response::Answer;
 use crate::time::backoff::{self, Backoff};
 use crate::time::schedule::Interval;
 

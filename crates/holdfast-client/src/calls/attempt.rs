@@ -20,9 +20,9 @@ use crate::http::request::Purpose;
 use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::route::Route;
 use crate::http::transport::within;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::Acquire;
+use crate::model::response::Answer;
 use crate::time::backoff;
 use crate::time::clock::Moment;
 use crate::time::schedule::Interval;
@@ -62,7 +62,7 @@ struct InFlight<'a, T> {
     wait: Duration,
     /// The generation of the certificate directory when the request was sent.
     generation: u64,
-    answer: BoxFuture<'a, Result<Answer<T>, Failure>>,
+    response: BoxFuture<'a, Result<Answer<T>, Failure>>,
 }
 
 impl<'a, T: GrantBody> Attempt<'a, T> {
@@ -115,8 +115,8 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
         loop {
             let (at, route) = self.retries.next_route();
             self.send(at, route.clone());
-            let failure = match self.newest_answer().await {
-                Some(Ok(answer)) => return Ok(answer),
+            let failure = match self.newest_response().await {
+                Some(Ok(response)) => return Ok(response),
                 Some(Err(Failure::NeedsLookup)) => {
                     match self.retries.resolve(at, route, LOOKUP_PATIENCE.min(self.time_left())).await {
                         Ok(()) => continue,
@@ -164,7 +164,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             (false, _) => wait + RetryPolicy::TIMEOUT_MAX,
         };
         let request = self.target.acquire(self.acquire.body(token, wait, self.interval));
-        let answer = Box::pin(async move {
+        let response = Box::pin(async move {
             verify(within(timeout, client.exchange(at, route, &request)).await?, token)
                 .map_err(Failure::Protocol)
         });
@@ -176,24 +176,24 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             sent: now,
             wait,
             generation: client.shared.transport.generation(),
-            answer,
+            response,
         });
     }
 
     /// Waits for the result of the newest request. Returns `None` when it is to be replaced.
-    async fn newest_answer(&mut self) -> Option<Result<Answer<T>, Failure>> {
+    async fn newest_response(&mut self) -> Option<Result<Answer<T>, Failure>> {
         let (client, clock, long_poll) = (self.client, self.client.clock(), self.client.shared.long_poll);
         loop {
             let newest = self.requests.len() - 1;
             let InFlight { at, sent, wait, generation, .. } = self.requests[newest];
-            let any_answer = async {
-                let answers = self.requests.iter_mut().map(|request| &mut request.answer);
-                let (result, index, _) = select_all(answers.collect::<Vec<_>>()).await;
+            let any_response = async {
+                let responses = self.requests.iter_mut().map(|request| &mut request.response);
+                let (result, index, _) = select_all(responses.collect::<Vec<_>>()).await;
                 (result, index)
             };
             tokio::select! {
                 biased;
-                (result, index) = any_answer => {
+                (result, index) = any_response => {
                     self.requests.remove(index);
                     if index == newest {
                         return Some(result);
@@ -222,7 +222,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
 /// Sleeps, then returns whether the node is ready. A node that has answered another call meanwhile is not probed.
 async fn next_probe(client: &Client, at: usize) -> bool {
     tokio::time::sleep(PROBE_EVERY).await;
-    client.shared.endpoints.answered_since(at, client.now().before(PROBE_EVERY))
+    client.shared.endpoints.responded_since(at, client.now().before(PROBE_EVERY))
         || client.is_ready(at, PROBE_TIMEOUT).await
         || client.is_ready(at, PROBE_TIMEOUT).await
 }

@@ -12,8 +12,8 @@ use crate::client::Client;
 use crate::http::request::Request;
 use crate::http::retry::RetryPolicy;
 use crate::http::transport::next_chunk;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
+use crate::model::response::Answer;
 
 /// A node uses the same timeout for a client that stops reading a backup.
 const BACKUP_READ_TIMEOUT: Duration = Duration::from_secs(30);

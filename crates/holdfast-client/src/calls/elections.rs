@@ -8,9 +8,9 @@ use serde_json::Value;
 use crate::client::Client;
 use crate::http::request::{Request, election_path, lock_name};
 use crate::http::retry::RetryPolicy;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::Consistency;
+use crate::model::response::Answer;
 
 impl Client {
     /// Reads an election. A name that was never used has no leader.

@@ -7,8 +7,8 @@ use holdfast_api::{
 
 use crate::client::Client;
 use crate::http::request::{Request, lock_name, lock_path, session_path};
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
+use crate::model::response::Answer;
 
 impl Client {
     /// Revokes the hold with this fence, or fails with `not_holder`. Events and the history show `by` and `reason`.

@@ -3,7 +3,7 @@
 use holdfast_api::{Fenced, Grant, GrantMany, Leadership, Token, latest};
 use serde::de::DeserializeOwned;
 
-use crate::model::answer::Answer;
+use crate::model::response::Answer;
 use crate::time::clock::Moment;
 
 /// A confirmed acquire or renewal.
@@ -62,18 +62,18 @@ impl GrantBody for GrantMany {
     }
 }
 
-pub(crate) fn granted(answer: Answer<impl GrantBody>) -> Granted {
-    answer.value.into_granted(answer.sent)
+pub(crate) fn granted(response: Answer<impl GrantBody>) -> Granted {
+    response.value.into_granted(response.sent)
 }
 
 /// Rejects a grant that belongs to another request, as a faulty proxy or cache may send.
-pub(crate) fn verify<T: GrantBody>(answer: Answer<T>, token: &Token) -> Result<Answer<T>, String> {
-    let granted = granted(answer.clone());
+pub(crate) fn verify<T: GrantBody>(response: Answer<T>, token: &Token) -> Result<Answer<T>, String> {
+    let granted = granted(response.clone());
     if granted.token != *token {
         return Err("a grant for another token".into());
     }
     if granted.grants.is_empty() || granted.grants.iter().any(|grant| grant.fence == 0) {
         return Err("a grant without a fence".into());
     }
-    Ok(answer)
+    Ok(response)
 }

@@ -13,9 +13,9 @@ use super::target::Target;
 use crate::client::Client;
 use crate::http::request::{Request, lock_name, lock_path};
 use crate::http::retry::RetryPolicy;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::{Consistency, Page};
+use crate::model::response::Answer;
 use crate::time::clock::whole_ms;
 
 impl Client {

@@ -4,9 +4,9 @@ use holdfast_api::{LockList, NodeList, Overview, OwnerHolds};
 
 use crate::client::Client;
 use crate::http::request::Request;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::{Consistency, Page, Search};
+use crate::model::response::Answer;
 
 impl Client {
     /// Like [`Client::list`], but returns only the locks that match `search`. The node scans all locks.

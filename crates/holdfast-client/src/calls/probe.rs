@@ -33,7 +33,7 @@ impl Credentials {
     pub async fn probe(&self, url: &str, timeout: Duration) -> Result<u16, String> {
         let tls = match self {
             _ if !is_https(url) => Tls::None,
-            Self { certificates: Some(certificates), .. } => Tls::Folder(certificates.clone()),
+            Self { certificates: Some(certificates), .. } => Tls::Directory(certificates.clone()),
             Self { api_key: None, .. } => Tls::Fixed(Box::new(holdfast_tls::probe_client_config())),
             _ => Tls::Fixed(Box::new(self.tls_config().map_err(|error| error.to_string())?)),
         };

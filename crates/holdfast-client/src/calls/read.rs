@@ -4,9 +4,9 @@ use serde::de::DeserializeOwned;
 
 use crate::client::Client;
 use crate::http::request::Request;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::Consistency;
+use crate::model::response::Answer;
 
 impl Client {
     /// Sends a `GET` to any route of the HTTP API, with the usual retries. Parameters without a value are left out.

@@ -10,9 +10,9 @@ use holdfast_api::{
 use crate::client::Client;
 use crate::http::request::{Request, session_path};
 use crate::http::retry::RetryPolicy;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::{Consistency, SessionPage, SessionRef};
+use crate::model::response::Answer;
 use crate::time::clock::whole_ms;
 
 impl Client {
@@ -26,8 +26,8 @@ impl Client {
         let owner = self.owner_or_default(owner, Some(token));
         let body =
             OpenSessionRequest { owner, token: Some(token.expose().into()), ttl_ms: ttl.map(whole_ms) };
-        let answer = self.call::<Session>(Request::post("/v1/sessions", &body)).await?;
-        if answer.token == *token { Ok(answer) } else { Err(wrong_session()) }
+        let response = self.call::<Session>(Request::post("/v1/sessions", &body)).await?;
+        if response.token == *token { Ok(response) } else { Err(wrong_session()) }
     }
 
     /// Restarts a session's lease. `session_expired` and `session_not_found` mean that all its locks are lost.
@@ -41,9 +41,9 @@ impl Client {
         session: &SessionRef,
         policy: RetryPolicy,
     ) -> Result<Answer<SessionRenewed>, CallError> {
-        let answer = self.call_with::<SessionRenewed>(request(session, "/renew"), policy).await?;
-        if answer.session.id == session.id && answer.session.token == session.token {
-            Ok(answer)
+        let response = self.call_with::<SessionRenewed>(request(session, "/renew"), policy).await?;
+        if response.session.id == session.id && response.session.token == session.token {
+            Ok(response)
         } else {
             Err(wrong_session())
         }

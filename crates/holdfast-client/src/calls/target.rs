@@ -13,9 +13,9 @@ use super::grant::{GrantBody, Granted, granted, verify};
 use crate::client::Client;
 use crate::http::request::{Request, election_path, lock_name, lock_path};
 use crate::http::retry::RetryPolicy;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
 use crate::model::options::Share;
+use crate::model::response::Answer;
 use crate::time::clock::whole_ms;
 
 /// What one token holds or waits for.

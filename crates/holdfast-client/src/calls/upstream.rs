@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 use crate::client::Client;
 use crate::http::request::Request;
 use crate::http::retry::RetryPolicy;
-use crate::model::answer::Answer;
 use crate::model::error::CallError;
+use crate::model::response::Answer;
 
 /// This timeout is long because a take-over or hand-back may scan the whole old Redis.
 const SWITCH_TIMEOUT: Duration = Duration::from_secs(1_800);

@@ -41,11 +41,11 @@ impl Leadership {
 
     /// Publishes a new value: any JSON of at most 1024 bytes. If the response reports a loss, the guard is lost too.
     pub async fn proclaim(&self, value: &Value) -> Result<(), CallError> {
-        let answer = self.lease.client.proclaim(self.target.first(), self.token(), value).await;
-        if let Some(reason) = answer.as_ref().err().and_then(LossReason::proven_by) {
+        let response = self.lease.client.proclaim(self.target.first(), self.token(), value).await;
+        if let Some(reason) = response.as_ref().err().and_then(LossReason::proven_by) {
             self.lease.lose(reason);
         }
-        answer.map(drop)
+        response.map(drop)
     }
 
     /// Gives up leadership to the next candidate. It works like [`Guard::release`].

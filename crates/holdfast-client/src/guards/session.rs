@@ -52,13 +52,13 @@ impl SessionRequest {
             .owner
             .clone()
             .or_else(|| self.client.shared.default_owner.as_ref().map(DefaultOwner::unique));
-        let answer = self.client.open_session(&fresh_token(), owner, self.ttl).await?;
-        let ttl = Duration::from_millis(answer.ttl_ms).min(self.ttl.unwrap_or(Duration::MAX));
-        let lease = Lease::new(&self.client, ttl, local_deadline(answer.sent, ttl), None);
-        let session = SessionRef { id: answer.value.id, token: answer.value.token };
-        let renewal = Renewal::Session(session.clone()).run(lease.clone(), answer.sent.after(ttl / 3));
+        let response = self.client.open_session(&fresh_token(), owner, self.ttl).await?;
+        let ttl = Duration::from_millis(response.ttl_ms).min(self.ttl.unwrap_or(Duration::MAX));
+        let lease = Lease::new(&self.client, ttl, local_deadline(response.sent, ttl), None);
+        let session = SessionRef { id: response.value.id, token: response.value.token };
+        let renewal = Renewal::Session(session.clone()).run(lease.clone(), response.sent.after(ttl / 3));
         let (renewing, watching) = (Task::spawn(renewal), Task::spawn(watch_deadline(lease.clone())));
-        Ok(Session { session, owner: answer.value.owner, lease, renewing, watching })
+        Ok(Session { session, owner: response.value.owner, lease, renewing, watching })
     }
 }
 

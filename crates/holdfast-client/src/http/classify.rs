@@ -67,7 +67,7 @@ impl Failure {
     }
 
     /// Classifies a response whose status is not 200. The content type is ignored.
-    pub(crate) fn of_answer(status: u16, retry_after: Option<Duration>, body: &Bytes) -> Self {
+    pub(crate) fn of_response(status: u16, retry_after: Option<Duration>, body: &Bytes) -> Self {
         let Some(refusal) = Refusal::parse(status, body) else {
             return match status {
                 408 | 429 | 500.. => Self::unknown_outcome(format!("status {status} from a proxy")),
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
 
     fn classify(status: u16, body: &'static str) -> Failure {
-        Failure::of_answer(status, None, &body.into())
+        Failure::of_response(status, None, &body.into())
     }
 
     #[test]

@@ -44,7 +44,7 @@ impl Credentials {
         let path = |given: Option<&Path>, name| {
             given.map(PathBuf::from).or_else(|| variable(name).map(PathBuf::from))
         };
-        let certificates = path(certs, "HOLDFAST_CERTS").map(|folder| Certificates::open(&folder));
+        let certificates = path(certs, "HOLDFAST_CERTS").map(|directory| Certificates::open(&directory));
         let certificates = certificates.transpose().map_err(|error| CredentialsError(error.to_string()))?;
         let api_key = match (path(api_key_file, "HOLDFAST_API_KEY_FILE"), variable("HOLDFAST_API_KEY")) {
             (Some(file), _) => Some(ApiKey::from_file(&file)?),

@@ -68,7 +68,7 @@ pub fn redact_endpoint(text: &str) -> String {
 pub(crate) struct Endpoints {
     urls: Vec<Url>,
     current: AtomicUsize,
-    last_answers: Mutex<Vec<Option<Moment>>>,
+    last_responses: Mutex<Vec<Option<Moment>>>,
     refreshed_at: Mutex<Option<Instant>>,
 }
 
@@ -77,8 +77,8 @@ impl Endpoints {
         if urls.is_empty() {
             return Err(EndpointError::None);
         }
-        let last_answers = Mutex::new(vec![None; urls.len()]);
-        Ok(Self { urls, current: AtomicUsize::new(0), last_answers, refreshed_at: Mutex::default() })
+        let last_responses = Mutex::new(vec![None; urls.len()]);
+        Ok(Self { urls, current: AtomicUsize::new(0), last_responses, refreshed_at: Mutex::default() })
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -135,12 +135,12 @@ impl Endpoints {
         self.current.store(at, Ordering::Relaxed);
     }
 
-    pub(crate) fn record_answer(&self, at: usize, now: Moment) {
-        self.last_answers.lock().expect("no holder panics")[at] = Some(now);
+    pub(crate) fn record_response(&self, at: usize, now: Moment) {
+        self.last_responses.lock().expect("no holder panics")[at] = Some(now);
     }
 
-    pub(crate) fn answered_since(&self, at: usize, moment: Moment) -> bool {
-        self.last_answers.lock().expect("no holder panics")[at] > Some(moment)
+    pub(crate) fn responded_since(&self, at: usize, moment: Moment) -> bool {
+        self.last_responses.lock().expect("no holder panics")[at] > Some(moment)
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) enum Tls {
     /// No CA is trusted, so plain HTTP needs no CA files.
     None,
     Fixed(Box<ClientConfig>),
-    Folder(Certificates),
+    Directory(Certificates),
 }
 
 /// The connections for one generation of the certificate directory.
@@ -51,7 +51,7 @@ struct Pool {
 
 impl Tls {
     fn generation(&self) -> u64 {
-        let Self::Folder(certificates) = self else { return 0 };
+        let Self::Directory(certificates) = self else { return 0 };
         certificates.reload_if_due();
         certificates.generation()
     }
@@ -62,7 +62,7 @@ impl Pool {
         let (config, handshake) = match tls {
             Tls::None => (None, None),
             Tls::Fixed(config) => (Some(ClientConfig::clone(config)), None),
-            Tls::Folder(certificates) => {
+            Tls::Directory(certificates) => {
                 let handshake = certificates.handshake();
                 (Some(handshake.client_config()), Some(handshake))
             }

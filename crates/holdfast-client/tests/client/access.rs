@@ -11,7 +11,7 @@ use crate::{LONG, client, hold, request};
 const NEVER: Duration = Duration::from_secs(3_600);
 
 fn secured(urls: &[String], pki: &Pki) -> Client {
-    let certificates = Certificates::open(&pki.client_folder()).unwrap();
+    let certificates = Certificates::open(&pki.client_directory()).unwrap();
     Client::builder().endpoints(urls).certificates(certificates).timeout(NEVER).build().unwrap()
 }
 
@@ -34,8 +34,8 @@ async fn a_node_with_a_bad_certificate_is_skipped() {
 #[tokio::test]
 async fn a_refused_tls_handshake_ends_any_call_and_names_the_certificate() {
     let (ours, theirs, trusting) = (Pki::new(), Pki::new(), Pki::new());
-    let ca = |pki: &Pki| std::fs::read_to_string(pki.client_folder().join("ca.crt")).unwrap();
-    std::fs::write(trusting.client_folder().join("ca.crt"), ca(&trusting) + &ca(&ours)).unwrap();
+    let ca = |pki: &Pki| std::fs::read_to_string(pki.client_directory().join("ca.crt")).unwrap();
+    std::fs::write(trusting.client_directory().join("ca.crt"), ca(&trusting) + &ca(&ours)).unwrap();
     let node = Fake::start_tls(&ours, |_| Reply::Hang).await;
     let gone = Fake::start_tls(&ours, |_| Reply::Hang).await.url();
     for (pki, whose) in [(&theirs, "other side's certificate"), (&trusting, "rejected our certificate")] {

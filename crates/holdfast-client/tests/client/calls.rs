@@ -157,6 +157,6 @@ async fn a_response_keeps_the_json_that_the_service_sent() {
     let json =
         r#"{ "name":"db", "state":"free","holders":[],"queue":[],"queue_length":0,"seq":3,"new":1.50 }"#;
     let fake = Fake::start(move |_| Reply::Body(200, json.into())).await;
-    let answer = client(&[&fake]).get("db", Consistency::Linearizable).await.unwrap();
-    assert_eq!(answer.json, json);
+    let response = client(&[&fake]).get("db", Consistency::Linearizable).await.unwrap();
+    assert_eq!(response.json, json);
 }

@@ -9,7 +9,7 @@ use crate::fake::{Fake, Pki, Reply, agree};
 use crate::hold;
 
 fn secured(fake: &Fake, pki: &Pki) -> Client {
-    let certificates = Certificates::open(&pki.client_folder()).unwrap();
+    let certificates = Certificates::open(&pki.client_directory()).unwrap();
     Client::builder().endpoints([fake.url()]).certificates(certificates).build().unwrap()
 }
 

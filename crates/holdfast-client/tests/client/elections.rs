@@ -14,7 +14,7 @@ async fn leads(fake: &Fake, ttl: Duration) -> Leadership {
 }
 
 /// A fake that gives `reply` to one action and accepts all others.
-async fn answering(action: &'static str, reply: Reply) -> Fake {
+async fn responding(action: &'static str, reply: Reply) -> Fake {
     let ttl_ms = u64::try_from(LONG.as_millis()).unwrap();
     Fake::start(move |seen| if seen.action == action { reply.clone() } else { agree(seen, ttl_ms) }).await
 }
@@ -35,7 +35,7 @@ async fn a_campaign_waits_sends_its_value_and_renews_its_leadership() {
 
 #[tokio::test]
 async fn a_campaign_without_a_wait_fails_while_there_is_a_leader() {
-    let fake = answering("campaign", problem(409, "held")).await;
+    let fake = responding("campaign", problem(409, "held")).await;
     let election = client(&[&fake]).election("db").wait(Duration::ZERO);
     assert!(matches!(election.campaign(Value::Null).await, Err(AcquireError::Busy { .. })));
     let asked = &fake.seen("campaign")[0];
@@ -44,7 +44,7 @@ async fn a_campaign_without_a_wait_fails_while_there_is_a_leader() {
 
 #[tokio::test]
 async fn a_stopped_campaign_releases_its_place_in_the_queue() {
-    let fake = answering("campaign", Reply::Hang).await;
+    let fake = responding("campaign", Reply::Hang).await;
     let election = client(&[&fake]).election("db");
     let stopped = election.campaign_until(Value::Null, fake.until_seen("campaign", 1)).await;
     assert_eq!(stopped.err(), Some(AcquireError::Stopped));
@@ -53,7 +53,7 @@ async fn a_stopped_campaign_releases_its_place_in_the_queue() {
 
 #[tokio::test]
 async fn a_proclamation_with_an_unknown_outcome_is_retried_at_the_next_endpoint() {
-    let first = answering("proclaim", problem(504, "unknown_outcome")).await;
+    let first = responding("proclaim", problem(504, "unknown_outcome")).await;
     let second = agreeing(LONG).await;
     let client = client(&[&first, &second]);
     let mut lead = client.election("db").ttl(LONG).campaign(Value::Null).await.unwrap();
@@ -67,7 +67,7 @@ async fn a_proclamation_with_an_unknown_outcome_is_retried_at_the_next_endpoint(
 
 #[tokio::test]
 async fn a_proclamation_rejected_as_expired_marks_the_leadership_lost() {
-    let fake = answering("proclaim", problem(409, "lease_expired")).await;
+    let fake = responding("proclaim", problem(409, "lease_expired")).await;
     let lead = leads(&fake, LONG).await;
     assert!(lead.proclaim(&json!(1)).await.unwrap_err().is_refused_with(ErrorCode::LeaseExpired));
     assert_eq!(lead.lost().await, Some(LossReason::Expired));
@@ -92,7 +92,7 @@ async fn renewals_pause_during_a_hand_over() {
 #[tokio::test]
 async fn a_hand_over_without_a_response_fails_when_the_lease_runs_out() {
     let ttl = Duration::from_secs(1);
-    let fake = answering("hand-over", Reply::Hang).await;
+    let fake = responding("hand-over", Reply::Hang).await;
     let mut lead = leads(&fake, ttl).await;
     assert!(matches!(lead.hand_over("other").await, Err(HandOverError::NotConfirmed(_))));
     assert_eq!(lead.state(), LeaseState::Lost(LossReason::Deadline));

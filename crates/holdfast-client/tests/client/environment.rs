@@ -25,7 +25,7 @@ async fn the_environment_sets_endpoints_credentials_and_owner() {
             .arg("the_environment_sets_endpoints_credentials_and_owner")
             .envs([(IS_CHILD, "1"), ("HOLDFAST_OWNER", owner), ("HOLDFAST_API_KEY", "hfk_test")])
             .env("HOLDFAST_ENDPOINTS", format!("{}, {},", fake.url().replace("https://", ""), fake.url()))
-            .env("HOLDFAST_CERTS", pki.client_folder())
+            .env("HOLDFAST_CERTS", pki.client_directory())
             .spawn()
             .unwrap();
         let process = format!("{}:{}", holdfast_os::host_name().unwrap(), child.id().unwrap());

@@ -151,21 +151,21 @@ pub(crate) struct Pki(tempfile::TempDir);
 
 impl Pki {
     pub(crate) fn new() -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let ca = Authority::create(folder.path(), Validity::days(2)).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let ca = Authority::create(directory.path(), Validity::days(2)).unwrap();
         for subject in [Subject::node("n1", &[]).unwrap(), Subject::client("billing").unwrap()] {
-            ca.issue(&subject, Validity::days(1), &folder.path().join(subject.name())).unwrap();
+            ca.issue(&subject, Validity::days(1), &directory.path().join(subject.name())).unwrap();
         }
-        Self(folder)
+        Self(directory)
     }
 
     /// Replaces the client's certificate by one with another name.
     pub(crate) fn renew_client_as(&self, name: &str) {
         let ca = Authority::open(self.0.path()).unwrap();
-        ca.issue(&Subject::client(name).unwrap(), Validity::days(1), &self.client_folder()).unwrap();
+        ca.issue(&Subject::client(name).unwrap(), Validity::days(1), &self.client_directory()).unwrap();
     }
 
-    pub(crate) fn client_folder(&self) -> PathBuf {
+    pub(crate) fn client_directory(&self) -> PathBuf {
         self.0.path().join("billing")
     }
 }
@@ -300,13 +300,13 @@ async fn serve(stream: TcpStream, state: Arc<State>) {
 }
 
 async fn serve_http(stream: impl AsyncRead + AsyncWrite + Unpin, certificate: Option<String>, state: &State) {
-    let service = service_fn(|request| answer(request, certificate.clone(), state));
+    let service = service_fn(|request| respond(request, certificate.clone(), state));
     // Ignore errors, which only mean that the script or the client closed the connection.
     let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
 }
 
 /// An error of the service makes hyper close the connection.
-async fn answer(
+async fn respond(
     request: Request<Incoming>,
     certificate: Option<String>,
     state: &State,

@@ -29,8 +29,8 @@ async fn any_failure_of_renewals_reports_the_loss_before_the_lease_ends() {
             move || started.elapsed() + Duration::from_secs(seconds.load(Ordering::SeqCst))
         });
         let guard = hold(&Client::builder().endpoints([fake.url()]).clock(clock).build().unwrap(), TTL).await;
-        let answer = kind.clone();
-        fake.now(move |_| answer.clone());
+        let response = kind.clone();
+        fake.now(move |_| response.clone());
         seconds.store(TTL.as_secs() / 2, Ordering::SeqCst);
         fake.until_seen("renew", 2).await;
         assert!(guard.is_held(), "{kind:?}");

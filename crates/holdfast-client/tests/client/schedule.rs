@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_client::schedule_period;
 use holdfast_core::{
-    Acquire, AcquireWithOptions, Answer, AttemptKey, Batch, BatchEncoder, ClusterTime, EncodedOp,
+    Acquire, AcquireWithOptions, AttemptKey, Batch, BatchEncoder, ClusterTime, CommandOutput, EncodedOp,
     HoldOptions, LockName, LockTable, Metadata, Op, Origin, Outcome, Owner, Share, Ttl, Wait,
 };
 use rand::rngs::StdRng;
@@ -61,7 +61,7 @@ impl Service {
         };
         let op = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options: terms };
         let is_granted =
-            matches!(self.apply(at_ms, &Op::AcquireWithOptions(Box::new(op))), Ok(Answer::Granted(_)));
+            matches!(self.apply(at_ms, &Op::AcquireWithOptions(Box::new(op))), Ok(CommandOutput::Granted(_)));
         if is_granted {
             self.apply(at_ms, &Op::ReleaseDone { lock, key }).unwrap();
         }

@@ -11,7 +11,7 @@ use crate::transactions::upstream::{Reach, Traffic, UpstreamChange};
 use crate::values::access::AccessText;
 use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
-use crate::values::lock_list::{Item, LockList, Place};
+use crate::values::lock_list::{AttemptRef, Item, LockList};
 use crate::values::owner::Owner;
 use crate::values::prefixes::Prefixes;
 use crate::values::share::{Limit, Share};
@@ -73,7 +73,7 @@ pub enum Op {
         storage: StorageId,
     },
     /// Set the cluster id, unless it is set.
-    Found {
+    InitClusterId {
         /// The identity.
         cluster: ClusterId,
     },
@@ -111,7 +111,7 @@ pub enum Op {
         /// The key of the multi-lock attempt.
         key: AttemptKey,
         /// The locks to renew, or `None` for all locks that the attempt holds.
-        named: Option<LockList<Place>>,
+        named: Option<LockList<AttemptRef>>,
         /// The new TTL, or `None` to keep the current TTLs.
         ttl: Option<Ttl>,
     },
@@ -120,7 +120,7 @@ pub enum Op {
         /// The key of the multi-lock attempt.
         key: AttemptKey,
         /// The locks to release, or `None` for all locks that the attempt holds or waits for.
-        named: Option<LockList<Place>>,
+        named: Option<LockList<AttemptRef>>,
     },
     /// Like [`Op::AcquireShare`], but the session's lease replaces the attempt's TTL.
     AcquireInSession(Acquire, Share, SessionRef),
@@ -176,7 +176,7 @@ pub enum Op {
     },
     /// The wall clock of a reseeded cluster's first leader, which bounds how long the old cluster may have run. It
     /// applies before the rest of its batch. Only the first one has an effect.
-    Reopen {
+    AdvanceFences {
         /// In milliseconds since 1970.
         unix_ms: u64,
     },
@@ -334,7 +334,7 @@ impl Op {
             | Self::Unclaim { .. }
             | Self::NodeHeartbeat { .. }
             | Self::Register { .. }
-            | Self::Found { .. }
+            | Self::InitClusterId { .. }
             | Self::AcquireShare(..)
             | Self::SetLimit { .. }
             | Self::Proclaim { .. }
@@ -352,7 +352,7 @@ impl Op {
             | Self::AcquireWithOptions(_)
             | Self::ReleaseDone { .. }
             | Self::RaiseVersion { .. }
-            | Self::Reopen { .. } => ClusterVersion::FIRST,
+            | Self::AdvanceFences { .. } => ClusterVersion::FIRST,
             Self::SetAccess { .. } => ClusterVersion::SECOND,
             Self::AsCaller { op, .. } => op.since().max(ClusterVersion::SECOND),
             Self::Transact(transaction) => {

@@ -11,7 +11,7 @@ use crate::values::slots::Slots;
 use crate::values::text::{LockName, Metadata};
 
 /// The result of a command. Both success and rejection are deterministic, so all replicas agree.
-pub type Outcome = Result<Answer, Rejection>;
+pub type Outcome = Result<CommandOutput, Rejection>;
 
 /// A hold, as reported to its holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,7 @@ pub struct Grant {
     pub metadata: Metadata,
     /// Milliseconds until the maximum hold ends; none if there is no maximum.
     pub max_left_ms: Option<u64>,
-    /// The slot numbers of the hold's permits. They are encoded separately: see [`Answer::slots`].
+    /// The slot numbers of the hold's permits. They are encoded separately: see [`CommandOutput::slots`].
     #[serde(skip)]
     pub slots: Slots,
 }
@@ -48,7 +48,7 @@ pub struct SessionGrant {
 
 /// The command was accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Answer {
+pub enum CommandOutput {
     /// The attempt holds the lock.
     Granted(Grant),
     /// The attempt is waiting in the queue.
@@ -97,14 +97,14 @@ pub enum Answer {
     Transacted(Verdict),
 }
 
-impl Answer {
+impl CommandOutput {
     /// Whether an operator's command was a duplicate: a retry, or the same command from another operator.
     pub fn is_duplicate(&self) -> bool {
         *self == Self::Left { count: 0 }
     }
 
-    /// The slots of the granted semaphore holds. The encoding of `Answer` predates version 3 and omits them, so the sender
-    /// transmits them separately and the receiver calls [`Answer::with_slots`].
+    /// The slots of the granted semaphore holds. The encoding of `CommandOutput` predates version 3 and omits them, so the sender
+    /// transmits them separately and the receiver calls [`CommandOutput::with_slots`].
     pub fn slots(&self) -> Vec<(Fence, Slots)> {
         match self {
             Self::Granted(grant) if !grant.slots.is_empty() => vec![(grant.fence, grant.slots.clone())],
@@ -113,7 +113,7 @@ impl Answer {
         }
     }
 
-    /// Completes a decoded answer with the result of [`Answer::slots`].
+    /// Completes a decoded answer with the result of [`CommandOutput::slots`].
     #[must_use]
     pub fn with_slots(mut self, mut slots: Vec<(Fence, Slots)>) -> Self {
         match &mut self {
@@ -134,7 +134,7 @@ pub struct ManyGrant {
     pub ttl: Ttl,
     /// What is left of the lease that expires first, in milliseconds.
     pub expires_in_ms: u64,
-    /// The slots of the semaphore holds. They are encoded separately: see [`Answer::slots`].
+    /// The slots of the semaphore holds. They are encoded separately: see [`CommandOutput::slots`].
     #[serde(skip)]
     pub slots: Vec<(Fence, Slots)>,
 }

@@ -1,17 +1,17 @@
 //! The commands that clients propose, each with the type of its reply.
 //!
-//! An [`Op`] and its [`Answer`] are the encoded forms. Acquires are not here, because they may have to wait.
+//! An [`Op`] and its [`CommandOutput`] are the encoded forms. Acquires are not here, because they may have to wait.
 
 #![allow(missing_docs, reason = "the fields are described at the variants of `Op`")]
 
 use crate::commands::op::{Op, RefusalReport, Run, SessionRef};
-use crate::commands::outcome::{Answer, Grant, ManyGrant, Rejection, SessionGrant};
+use crate::commands::outcome::{CommandOutput, Grant, ManyGrant, Rejection, SessionGrant};
 use crate::events::event::Intervention;
 use crate::time::units::Ttl;
 use crate::transactions::upstream::{Reach, Traffic};
 use crate::values::caller::Caller;
 use crate::values::ids::{AttemptKey, Fence, SessionId, SessionKey};
-use crate::values::lock_list::{LockList, Place};
+use crate::values::lock_list::{AttemptRef, LockList};
 use crate::values::owner::Owner;
 use crate::values::prefixes::Prefixes;
 use crate::values::share::Limit;
@@ -20,7 +20,7 @@ use crate::values::text::{LockName, Metadata};
 /// A command whose result is known as soon as its log entry is applied.
 pub trait Command: Send {
     /// The result of a successful command.
-    type Reply;
+    type Output;
 
     /// Whether the command grows the state. A node that is low on disk space rejects such commands.
     const ADDS_STATE: bool = false;
@@ -37,7 +37,7 @@ pub trait Command: Send {
     fn into_op(self) -> Op;
 
     /// Extracts the reply. Returns `None` if this command cannot produce the given answer.
-    fn reply(answer: Answer) -> Option<Self::Reply>;
+    fn reply(output: CommandOutput) -> Option<Self::Output>;
 }
 
 /// Declares a command: its fields, its `Op`, and how each of its answers becomes the reply.
@@ -45,7 +45,7 @@ macro_rules! command {
     (
         $(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* } -> $reply:ty;
         op: $op:expr;
-        reply: $($answer:pat => $value:expr),+;
+        reply: $($output:pat => $value:expr),+;
         $($item:item)*
     ) => {
         $(#[$doc])*
@@ -55,7 +55,7 @@ macro_rules! command {
         }
 
         impl Command for $name {
-            type Reply = $reply;
+            type Output = $reply;
             $($item)*
 
             fn into_op(self) -> Op {
@@ -64,9 +64,9 @@ macro_rules! command {
                 $op
             }
 
-            fn reply(answer: Answer) -> Option<$reply> {
-                match answer {
-                    $($answer => Some($value),)+
+            fn reply(output: CommandOutput) -> Option<$reply> {
+                match output {
+                    $($output => Some($value),)+
                     _ => None,
                 }
             }
@@ -89,7 +89,7 @@ command! {
     /// Resets a lease to its TTL.
     Renew { lock: LockName, key: AttemptKey, ttl: Option<Ttl> } -> Grant;
     op: Op::Renew { lock, key, ttl };
-    reply: Answer::Granted(grant) => grant;
+    reply: CommandOutput::Granted(grant) => grant;
 }
 
 command! {
@@ -97,8 +97,8 @@ command! {
     Release { lock: LockName, key: AttemptKey, run: Run } -> Released;
     op: if run == Run::Done { Op::ReleaseDone { lock, key } } else { Op::Release { lock, key } };
     reply:
-        Answer::Released { fence } => Released { fence, effective_in_ms: 0, is_done: false },
-        Answer::ReleasedWithOptions { fence, effective_in_ms, is_done } =>
+        CommandOutput::Released { fence } => Released { fence, effective_in_ms: 0, is_done: false },
+        CommandOutput::ReleasedWithOptions { fence, effective_in_ms, is_done } =>
             Released { fence: Some(fence), effective_in_ms, is_done };
 }
 
@@ -113,49 +113,49 @@ command! {
     /// Replaces the holder's metadata without renewing the lease.
     Proclaim { lock: LockName, key: AttemptKey, metadata: Metadata } -> Grant;
     op: Op::Proclaim { lock, key, metadata };
-    reply: Answer::Granted(grant) => grant;
+    reply: CommandOutput::Granted(grant) => grant;
 }
 
 command! {
     /// Passes the lock to the first waiter of `to`. The reply is the fence of the ended hold.
     HandOver { lock: LockName, key: AttemptKey, to: Owner } -> Fence;
     op: Op::HandOver { lock, key, to };
-    reply: Answer::Released { fence: Some(fence) } => fence;
+    reply: CommandOutput::Released { fence: Some(fence) } => fence;
 }
 
 command! {
     /// Renews the named holds, or all holds of the attempt.
-    RenewMany { key: AttemptKey, named: Option<LockList<Place>>, ttl: Option<Ttl> } -> ManyGrant;
+    RenewMany { key: AttemptKey, named: Option<LockList<AttemptRef>>, ttl: Option<Ttl> } -> ManyGrant;
     op: Op::RenewMany { key, named, ttl };
-    reply: Answer::GrantedMany(grant) => grant;
+    reply: CommandOutput::GrantedMany(grant) => grant;
 }
 
 command! {
     /// Releases the named holds, or all holds of the attempt. A queued attempt leaves its queues and has no fences.
-    ReleaseMany { key: AttemptKey, named: Option<LockList<Place>> } -> Vec<(LockName, Option<Fence>)>;
+    ReleaseMany { key: AttemptKey, named: Option<LockList<AttemptRef>> } -> Vec<(LockName, Option<Fence>)>;
     op: Op::ReleaseMany { key, named };
-    reply: Answer::ReleasedMany { fences } => fences;
+    reply: CommandOutput::ReleasedMany { fences } => fences;
 }
 
 command! {
     /// Changes the number of permits of a lock that is in use.
     SetLimit { lock: LockName, limit: Limit } -> ();
     op: Op::SetLimit { lock, limit };
-    reply: Answer::Done => ();
+    reply: CommandOutput::Done => ();
 }
 
 command! {
     /// Replaces the prefixes that the cluster owns.
     SetPrefixes { replaces: u64, prefixes: Prefixes, fences_above: Fence } -> ();
     op: Op::SetPrefixes { replaces, prefixes, fences_above };
-    reply: Answer::Done => ();
+    reply: CommandOutput::Done => ();
 }
 
 command! {
     /// Ends the hold with this fence by force.
     ForceRelease { lock: LockName, fence: Fence, by: Intervention } -> ();
     op: Op::ForceRelease { lock, fence, by };
-    reply: Answer::Released { .. } | Answer::Left { .. } => ();
+    reply: CommandOutput::Released { .. } | CommandOutput::Left { .. } => ();
     const IF_DUPLICATE: Option<Rejection> = Some(Rejection::NotHolder);
 }
 
@@ -163,7 +163,7 @@ command! {
     /// Removes an owner's waiters by force. The reply is their number.
     ForceLeave { lock: LockName, owner: Owner, by: Intervention } -> u64;
     op: Op::ForceLeave { lock, owner, by };
-    reply: Answer::Left { count } => count;
+    reply: CommandOutput::Left { count } => count;
     const IF_DUPLICATE: Option<Rejection> = Some(Rejection::NoSuchWaiter);
 }
 
@@ -171,7 +171,7 @@ command! {
     /// Opens a session, or renews the one that this key has opened.
     OpenSession { key: SessionKey, owner: Owner, ttl: Ttl, caller: Option<Caller> } -> SessionGrant;
     op: Op::OpenSession { key, owner, ttl };
-    reply: Answer::Session(session) | Answer::SessionWithForced(session, _) => session;
+    reply: CommandOutput::Session(session) | CommandOutput::SessionWithForced(session, _) => session;
     const ADDS_STATE: bool = true;
     fn caller(&self) -> Option<Caller> {
         self.caller.clone()
@@ -183,22 +183,22 @@ command! {
     RenewSession { session: SessionRef } -> (SessionGrant, Vec<(LockName, Fence)>);
     op: Op::RenewSession(session);
     reply:
-        Answer::Session(session) => (session, Vec::new()),
-        Answer::SessionWithForced(session, forced) => (session, forced);
+        CommandOutput::Session(session) => (session, Vec::new()),
+        CommandOutput::SessionWithForced(session, forced) => (session, forced);
 }
 
 command! {
     /// Ends a session with its holds and waits. The reply is the number of released locks.
     EndSession { session: SessionRef } -> u64;
     op: Op::EndSession(session);
-    reply: Answer::SessionEnded { released } => released;
+    reply: CommandOutput::SessionEnded { released } => released;
 }
 
 command! {
     /// Force-closes a session. If it has an attempt newer than `last_ticket`, it stays open and the reply is false.
     ForceEndSession { id: SessionId, last_ticket: Option<u64>, by: Intervention } -> bool;
     op: Op::ForceEndSession { id, last_ticket, by };
-    reply: Answer::SessionEnded { .. } | Answer::Left { .. } => true, Answer::Done => false;
+    reply: CommandOutput::SessionEnded { .. } | CommandOutput::Left { .. } => true, CommandOutput::Done => false;
     const IF_DUPLICATE: Option<Rejection> = Some(Rejection::SessionNotFound);
 }
 
@@ -206,19 +206,19 @@ command! {
     /// Counts refusals that were answered without the log.
     CountRefusals { report: RefusalReport } -> ();
     op: Op::CountRefusals(report);
-    reply: Answer::Done => ();
+    reply: CommandOutput::Done => ();
 }
 
 command! {
     /// Records traffic that was forwarded to the upstream Redis.
     NoteTraffic { traffic: Traffic } -> ();
     op: Op::NoteTraffic(Box::new(traffic));
-    reply: Answer::Done => ();
+    reply: CommandOutput::Done => ();
 }
 
 command! {
     /// Records the databases and channels that forwarded commands wrote to.
     NoteReach { reach: Reach } -> ();
     op: Op::NoteReach(Box::new(reach));
-    reply: Answer::Done => ();
+    reply: CommandOutput::Done => ();
 }

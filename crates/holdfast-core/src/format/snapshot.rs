@@ -25,7 +25,7 @@ use crate::activity::recent::Activity;
 use crate::events::event::Event;
 use crate::keys::space::{Entries, KeyState};
 use crate::locks::lock::Lock;
-use crate::locks::many::Many;
+use crate::locks::many::MultiLock;
 use crate::locks::presence::Nodes;
 use crate::locks::tombstone::Tombstone;
 use crate::planted::{Bug, planted};
@@ -56,7 +56,7 @@ enum Record {
     Header(Header),
     Lock(LockName, Arc<Lock>),
     Tombstone(AttemptKey, Tombstone),
-    Many(AttemptKey, Arc<Many>),
+    MultiLock(AttemptKey, Arc<MultiLock>),
     Session(SessionId, Session),
     EndedSession(SessionId, EndedSession),
     Event(Event),
@@ -142,7 +142,7 @@ struct Header {
 struct Body {
     locks: OrdMap<LockName, Arc<Lock>>,
     tombstones: OrdMap<AttemptKey, Tombstone>,
-    many: OrdMap<AttemptKey, Arc<Many>>,
+    many: OrdMap<AttemptKey, Arc<MultiLock>>,
     sessions: OrdMap<SessionId, Session>,
     ended_sessions: OrdMap<SessionId, EndedSession>,
     events: Vector<Event>,
@@ -239,7 +239,7 @@ impl SnapshotView {
                 .map_or(Position::TombstonesAfter(None), |last| Position::LocksAfter(Some(last))),
             Position::TombstonesAfter(last) => write_after(piece, &body.tombstones, last, Record::Tombstone)
                 .map_or(Position::ManyAfter(None), |last| Position::TombstonesAfter(Some(last))),
-            Position::ManyAfter(last) => write_after(piece, &body.many, last, Record::Many)
+            Position::ManyAfter(last) => write_after(piece, &body.many, last, Record::MultiLock)
                 .map_or(Position::SessionsAfter(None), |last| Position::ManyAfter(Some(last))),
             Position::SessionsAfter(last) => write_after(piece, &body.sessions, last, Record::Session)
                 .map_or(Position::EndedSessionsAfter(None), |last| Position::SessionsAfter(Some(last))),

@@ -22,7 +22,7 @@ use crate::locks::presence::Nodes;
 use crate::sessions::session::Session;
 use crate::time::units::ClusterTime;
 use crate::transactions::effect::{Change, Effect, Refusal};
-use crate::transactions::entry::{Entry, Take};
+use crate::transactions::entry::{Entry, RedisLock};
 use crate::transactions::key::{DATABASES, Key};
 use crate::transactions::transaction::{ClockReading, Condition, Proposal, Step};
 use crate::transactions::upstream::UpstreamState;
@@ -113,7 +113,7 @@ pub enum TimeLeft {
 
 /// The fence of a take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TakeFence {
+pub enum RedisLockFence {
     /// The take is committed.
     Known(Fence),
     /// The take is uncommitted. Its fence is assigned when the transaction commits.
@@ -146,7 +146,8 @@ impl Source {
 
 impl Draft {
     pub(crate) fn new(source: Source, now: ClusterTime, bytes_max: u64) -> Self {
-        let next_take = Take { fence: FIRST_FENCE, owner: Owner::PLAIN_KEY, granted_at: now, connection: 0 };
+        let next_redis_lock =
+            RedisLock { fence: FIRST_FENCE, owner: Owner::PLAIN_KEY, granted_at: now, connection: 0 };
         let bytes = source.bytes;
         let version = source.revision + 1;
         Self {
@@ -157,7 +158,7 @@ impl Draft {
                 bytes_max,
                 version,
                 now,
-                next_take,
+                next_redis_lock,
                 caller: None,
             },
             steps: Vec::new(),
@@ -212,10 +213,10 @@ impl Draft {
     }
 
     /// Reads the fence of a key's take. None if the key is not a take.
-    pub fn fence(&mut self, key: &Key) -> Option<TakeFence> {
+    pub fn fence(&mut self, key: &Key) -> Option<RedisLockFence> {
         self.peek(key);
         let fence = self.entry(key)?.fence()?;
-        Some(if fence < FIRST_FENCE { TakeFence::Known(fence) } else { TakeFence::AfterCommit })
+        Some(if fence < FIRST_FENCE { RedisLockFence::Known(fence) } else { RedisLockFence::AfterCommit })
     }
 
     /// The earlier of cluster time and the wall clock. A client may have computed an absolute deadline from
@@ -286,7 +287,7 @@ impl Draft {
         Checkpoint {
             steps: self.steps.len(),
             bytes: self.overlay.bytes,
-            next_fence: self.overlay.next_take.fence,
+            next_fence: self.overlay.next_redis_lock.fence,
         }
     }
 
@@ -299,7 +300,7 @@ impl Draft {
         steps.truncate(len);
         self.overlay.written.clear();
         self.overlay.bytes = self.source.bytes;
-        self.overlay.next_take.fence = FIRST_FENCE;
+        self.overlay.next_redis_lock.fence = FIRST_FENCE;
         self.budget.of_effects = 0;
         for step in &steps {
             self.budget.of_effects += self.work_of(&step.effect);
@@ -343,12 +344,12 @@ impl Draft {
 
     /// The committed take of a key: its owner, its connection and its age in milliseconds. This adds no commit condition.
     pub fn taker(&self, key: &Key) -> Option<(&Owner, u64, u64)> {
-        let take = self.source.entries.get(key)?.take.as_ref()?;
-        Some((&take.owner, take.connection, self.overlay.now.since(take.granted_at)))
+        let redis_lock = self.source.entries.get(key)?.redis_lock.as_ref()?;
+        Some((&redis_lock.owner, redis_lock.connection, self.overlay.now.since(redis_lock.granted_at)))
     }
 
     /// Whether the draft has read a committed Redis lock by name.
-    pub fn has_read_a_take(&self) -> bool {
+    pub fn has_read_a_redis_lock(&self) -> bool {
         self.reads.keys().any(|key| self.taker(key).is_some())
     }
 

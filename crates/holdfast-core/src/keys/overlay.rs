@@ -11,7 +11,7 @@ use crate::locks::presence::Nodes;
 use crate::planted::{Bug, planted};
 use crate::time::units::ClusterTime;
 use crate::transactions::effect::{Change, Effect, Refusal};
-use crate::transactions::entry::{Entry, Take};
+use crate::transactions::entry::{Entry, RedisLock};
 use crate::transactions::key::Key;
 use crate::transactions::limits::VALUE_LEN_MAX;
 use crate::transactions::transaction::Step;
@@ -62,7 +62,7 @@ pub(crate) struct Overlay {
     /// The time from which TTLs count.
     pub(crate) now: ClusterTime,
     /// The template for the next take. Its fence is incremented after each use.
-    pub(crate) next_take: Take,
+    pub(crate) next_redis_lock: RedisLock,
     /// The caller whose quota is charged for keys that grow.
     pub(crate) caller: Option<CallerName>,
 }
@@ -123,13 +123,13 @@ impl Overlay {
                 entry.extras.caller.clone_from(&self.caller);
             }
             if matches!(change, Change::SetCounter(_)) {
-                entry.take = None;
-            } else if is_take(key, former, entry, change, has_looked) {
+                entry.redis_lock = None;
+            } else if is_redis_lock(key, former, entry, change, has_looked) {
                 if !base.prefixes.owns(key.name()) {
                     return Err(Refusal::WrongCluster);
                 }
-                entry.take = Some(self.next_take.clone());
-                self.next_take.fence.0 += 1;
+                entry.redis_lock = Some(self.next_redis_lock.clone());
+                self.next_redis_lock.fence.0 += 1;
             }
         }
         self.bytes = bytes;
@@ -140,11 +140,17 @@ impl Overlay {
 
 /// Whether a write acquires a Redis lock: it creates a key that the client checked first, replaces the value of a Redis lock, or
 /// copies a Redis lock.
-fn is_take(key: &Key, former: Option<&Entry>, entry: &Entry, change: &Change, has_looked: bool) -> bool {
+fn is_redis_lock(
+    key: &Key,
+    former: Option<&Entry>,
+    entry: &Entry,
+    change: &Change,
+    has_looked: bool,
+) -> bool {
     match former {
-        _ if matches!(change, Change::CopyOf(_)) => entry.take.is_some(),
+        _ if matches!(change, Change::CopyOf(_)) => entry.redis_lock.is_some(),
         Some(former) => {
-            former.take.is_some() && matches!(change, Change::Set(..)) && former.value != entry.value
+            former.redis_lock.is_some() && matches!(change, Change::Set(..)) && former.value != entry.value
         }
         None => {
             let is_named =

@@ -27,7 +27,7 @@ pub(crate) struct KeySpace {
     /// Derived.
     deadlines: BTreeSet<(ClusterTime, Key)>,
     /// The keys acquired as locks, sorted by name. Derived.
-    takes: OrdSet<Listed>,
+    redis_locks: OrdSet<Listed>,
     /// The number of keys in each database. Derived.
     pub(crate) lens: [u32; DATABASES as usize],
     /// The number of keys with a TTL in each database. Derived.
@@ -72,7 +72,7 @@ pub struct KeyUsage {
     /// The number of keys with a TTL.
     pub expiring: u64,
     /// The number of keys acquired as locks.
-    pub takes: u64,
+    pub redis_locks: u64,
     /// Names and values, plus a fixed cost for each key and element.
     pub bytes: u64,
 }
@@ -94,10 +94,11 @@ impl KeySpace {
         if let Some(entry) = &entry {
             self.index(&key, entry);
         }
-        let is_taken = |entry: &Option<Arc<Entry>>| entry.as_ref().is_some_and(|entry| entry.take.is_some());
+        let is_taken =
+            |entry: &Option<Arc<Entry>>| entry.as_ref().is_some_and(|entry| entry.redis_lock.is_some());
         match (is_taken(&former), is_taken(&entry)) {
-            (false, true) => drop(self.takes.insert(Listed::of(key))),
-            (true, false) => drop(self.takes.remove(&Listed::of(key))),
+            (false, true) => drop(self.redis_locks.insert(Listed::of(key))),
+            (true, false) => drop(self.redis_locks.remove(&Listed::of(key))),
             (false, false) | (true, true) => {}
         }
         former
@@ -144,56 +145,59 @@ impl KeySpace {
         KeyUsage {
             keys: self.entries.len() as u64,
             expiring: self.deadlines.len() as u64,
-            takes: self.takes.len() as u64,
+            redis_locks: self.redis_locks.len() as u64,
             bytes: self.bytes,
         }
     }
 
-    pub(crate) fn takes(&self) -> Takes {
-        Takes { entries: self.entries.clone(), takes: self.takes.clone() }
+    pub(crate) fn redis_locks(&self) -> RedisLocks {
+        RedisLocks { entries: self.entries.clone(), redis_locks: self.redis_locks.clone() }
     }
 
-    /// See [`Takes::from`].
-    pub(crate) fn takes_from(&self, name: &str) -> impl Iterator<Item = TakeView<'_>> + use<'_> {
-        takes_from(&self.entries, &self.takes, name)
+    /// See [`RedisLocks::from`].
+    pub(crate) fn redis_locks_from(&self, name: &str) -> impl Iterator<Item = RedisLockView<'_>> + use<'_> {
+        redis_locks_from(&self.entries, &self.redis_locks, name)
     }
 
     /// The Redis locks with this display name. There are several only if an escaped name collides with another name.
-    pub(crate) fn takes_named<'a>(&'a self, name: &'a LockName) -> impl Iterator<Item = TakeView<'a>> {
-        let from = (!self.takes.is_empty()).then(|| self.takes_from(name.as_str()));
-        from.into_iter().flatten().take_while(|take| take.name == name.as_str())
+    pub(crate) fn redis_locks_named<'a>(
+        &'a self,
+        name: &'a LockName,
+    ) -> impl Iterator<Item = RedisLockView<'a>> {
+        let from = (!self.redis_locks.is_empty()).then(|| self.redis_locks_from(name.as_str()));
+        from.into_iter().flatten().take_while(|redis_lock| redis_lock.name == name.as_str())
     }
 }
 
 /// A copy of the keys that were taken as locks. It shares its memory with the table.
 #[derive(Clone, Debug)]
-pub struct Takes {
+pub struct RedisLocks {
     entries: Entries,
-    takes: OrdSet<Listed>,
+    redis_locks: OrdSet<Listed>,
 }
 
-impl Takes {
+impl RedisLocks {
     /// The takes in the order of their names, from `name` on.
-    pub fn from(&self, name: &str) -> impl Iterator<Item = TakeView<'_>> + use<'_> {
-        takes_from(&self.entries, &self.takes, name)
+    pub fn from(&self, name: &str) -> impl Iterator<Item = RedisLockView<'_>> + use<'_> {
+        redis_locks_from(&self.entries, &self.redis_locks, name)
     }
 }
 
-fn takes_from<'a>(
+fn redis_locks_from<'a>(
     entries: &'a Entries,
-    takes: &'a OrdSet<Listed>,
+    redis_locks: &'a OrdSet<Listed>,
     name: &str,
-) -> impl Iterator<Item = TakeView<'a>> + use<'a> {
+) -> impl Iterator<Item = RedisLockView<'a>> + use<'a> {
     let first = Listed { shown: Key::unchecked(name.as_bytes()), key: None };
-    takes.range(first..).filter_map(|Listed { shown, key }| {
+    redis_locks.range(first..).filter_map(|Listed { shown, key }| {
         let (key, name) = (key.as_ref()?, str::from_utf8(shown.name()).ok()?);
-        TakeView::of(name, key, entries.get(key)?)
+        RedisLockView::of(name, key, entries.get(key)?)
     })
 }
 
 /// The public view of a key that was acquired as a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct TakeView<'a> {
+pub struct RedisLockView<'a> {
     /// See [`Key::display_name`].
     pub name: &'a str,
     /// The key.
@@ -210,16 +214,16 @@ pub struct TakeView<'a> {
     pub ttl: Ttl,
 }
 
-impl<'a> TakeView<'a> {
+impl<'a> RedisLockView<'a> {
     /// The [metadata](Self::metadata) of a take whose key never expires.
     pub const METADATA_WITHOUT_TTL: &'static str = r#"{"via":"redis","expires":false}"#;
 
     pub(crate) fn of(name: &'a str, key: &'a Key, entry: &'a Entry) -> Option<Self> {
-        let take = entry.take.as_ref()?;
+        let redis_lock = entry.redis_lock.as_ref()?;
         let ttl_ms = entry.lease.map_or(u64::MAX, |lease| lease.ttl_ms.get());
         let ttl = Ttl::from_ms(ttl_ms.clamp(Ttl::MIN_MS.into(), Ttl::MAX_MS.into())).expect("TTL is clamped");
-        let (fence, granted_at, deadline) = (take.fence, take.granted_at, entry.deadline());
-        Some(Self { name, key, owner: &take.owner, fence, granted_at, deadline, ttl })
+        let (fence, granted_at, deadline) = (redis_lock.fence, redis_lock.granted_at, entry.deadline());
+        Some(Self { name, key, owner: &redis_lock.owner, fence, granted_at, deadline, ttl })
     }
 
     /// The key's display name, as a lock name.
@@ -242,7 +246,7 @@ impl<'a> TakeView<'a> {
     }
 }
 
-/// See [`TakeView::expires_in_ms`]. Every JSON reader represents the result exactly.
+/// See [`RedisLockView::expires_in_ms`]. Every JSON reader represents the result exactly.
 pub(crate) fn left_ms(deadline: Option<ClusterTime>, now: ClusterTime) -> u64 {
     deadline.map_or(Ttl::MAX_MS.into(), |deadline| deadline.since(now).min(Fence::MAX.0))
 }

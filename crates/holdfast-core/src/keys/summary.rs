@@ -27,13 +27,13 @@ impl Draft {
         let deletes =
             |(key, entry): (&Key, &Option<_>)| entry.is_none() && self.source.entries.contains_key(key);
         let grows = self.overlay.bytes > self.source.bytes && !self.overlay.written.iter().any(deletes);
-        grows || self.overlay.next_take.fence > FIRST_FENCE
+        grows || self.overlay.next_redis_lock.fence > FIRST_FENCE
     }
 
     /// Whether the draft has acquired a Redis lock since the checkpoint and still holds it.
     pub fn has_taken_since(&self, checkpoint: Checkpoint) -> bool {
         let mut entries = self.overlay.written.values().flatten();
-        self.overlay.next_take.fence > checkpoint.next_fence
+        self.overlay.next_redis_lock.fence > checkpoint.next_fence
             && entries.any(|entry| entry.fence() >= Some(checkpoint.next_fence))
     }
 
@@ -45,12 +45,13 @@ impl Draft {
         {
             return false;
         }
-        let ends_take = |effect: &Effect| match effect {
+        let ends_redis_lock = |effect: &Effect| match effect {
             Effect::Write(key, change) => change.is_whole() && self.taker(key).is_some(),
             Effect::Flush(_) => true,
             Effect::Publish { .. } => false,
         };
-        self.overlay.next_take.fence > checkpoint.next_fence || self.effects_since(checkpoint).any(ends_take)
+        self.overlay.next_redis_lock.fence > checkpoint.next_fence
+            || self.effects_since(checkpoint).any(ends_redis_lock)
     }
 
     /// Detects a counter that a script updates with `GET` and `SET`. It is recorded as a take, but has no
@@ -67,7 +68,7 @@ impl Draft {
     }
 
     /// Whether the draft modifies a committed Redis lock.
-    pub fn changes_a_take(&self) -> bool {
+    pub fn changes_a_redis_lock(&self) -> bool {
         self.overlay.written.keys().any(|key| self.taker(key).is_some())
     }
 

@@ -8,38 +8,38 @@ use triomphe::Arc;
 
 use crate::locks::lock::Lock;
 use crate::values::ids::AttemptKey;
-use crate::values::lock_list::Place;
+use crate::values::lock_list::AttemptRef;
 use crate::values::text::LockName;
 
 /// The locks that a multi-lock attempt waits for or still holds. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Many {
-    pub(crate) places: Vec<Place>,
+pub(crate) struct MultiLock {
+    pub(crate) places: Vec<AttemptRef>,
 }
 
 /// All active multi-lock attempts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ManyIndex {
-    records: OrdMap<AttemptKey, Arc<Many>>,
+pub(crate) struct MultiLockIndex {
+    records: OrdMap<AttemptKey, Arc<MultiLock>>,
     /// Maps an attempt's key at one lock to the key of the whole attempt. Derived.
     of: BTreeMap<AttemptKey, AttemptKey>,
 }
 
-impl ManyIndex {
-    pub(crate) fn restore(records: OrdMap<AttemptKey, Arc<Many>>) -> Self {
+impl MultiLockIndex {
+    pub(crate) fn restore(records: OrdMap<AttemptKey, Arc<MultiLock>>) -> Self {
         let of = records.iter().flat_map(|(key, many)| many.places.iter().map(|place| (place.key, *key)));
         Self { of: of.collect(), records }
     }
 
-    pub(crate) fn records(&self) -> &OrdMap<AttemptKey, Arc<Many>> {
+    pub(crate) fn records(&self) -> &OrdMap<AttemptKey, Arc<MultiLock>> {
         &self.records
     }
 
     /// Validates a snapshot: each attempt waits for all its locks or holds all of them, and no two share a place.
     pub(crate) fn is_consistent_with(&self, locks: &OrdMap<LockName, Arc<Lock>>) -> bool {
         let is_hold =
-            |place: &Place| locks.get(&place.lock).is_some_and(|lock| lock.hold(&place.key).is_some());
-        let is_wait = |place: &Place| {
+            |place: &AttemptRef| locks.get(&place.lock).is_some_and(|lock| lock.hold(&place.key).is_some());
+        let is_wait = |place: &AttemptRef| {
             locks.get(&place.lock).is_some_and(|lock| lock.waiters().any(|waiter| waiter.key == place.key))
         };
         let places = self.records.values().map(|many| many.places.len()).sum();
@@ -54,12 +54,12 @@ impl ManyIndex {
         self.records.is_empty()
     }
 
-    pub(crate) fn get(&self, key: &AttemptKey) -> Option<&Arc<Many>> {
+    pub(crate) fn get(&self, key: &AttemptKey) -> Option<&Arc<MultiLock>> {
         self.records.get(key)
     }
 
     /// Looks up a multi-lock attempt by one of its per-lock keys.
-    pub(crate) fn of(&self, key: &AttemptKey) -> Option<&Arc<Many>> {
+    pub(crate) fn of(&self, key: &AttemptKey) -> Option<&Arc<MultiLock>> {
         self.records.get(self.of.get(key)?)
     }
 
@@ -68,12 +68,12 @@ impl ManyIndex {
         self.of(key).is_none_or(|many| many.places[0].key == *key)
     }
 
-    pub(crate) fn insert(&mut self, key: AttemptKey, places: Vec<Place>) {
+    pub(crate) fn insert(&mut self, key: AttemptKey, places: Vec<AttemptRef>) {
         self.of.extend(places.iter().map(|place| (place.key, key)));
-        self.records.insert(key, Arc::new(Many { places }));
+        self.records.insert(key, Arc::new(MultiLock { places }));
     }
 
-    pub(crate) fn remove_whole(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Arc<Many>)> {
+    pub(crate) fn remove_whole(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Arc<MultiLock>)> {
         let whole = *self.of.get(key)?;
         let many = self.records.remove(&whole)?;
         for place in &many.places {
@@ -83,7 +83,7 @@ impl ManyIndex {
     }
 
     /// Removes one place. Returns the attempt's key and its first remaining place.
-    pub(crate) fn remove_place(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Option<Place>)> {
+    pub(crate) fn remove_place(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Option<AttemptRef>)> {
         let whole = self.of.remove(key)?;
         let many = Arc::make_mut(self.records.get_mut(&whole)?);
         many.places.retain(|place| place.key != *key);

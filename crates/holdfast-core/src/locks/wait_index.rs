@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::locks::hold::Hold;
-use crate::locks::many::ManyIndex;
+use crate::locks::many::MultiLockIndex;
 use crate::locks::waiter::Waiter;
 use crate::values::ids::{AttemptKey, SessionId, Ticket};
 use crate::values::owner::Owner;
@@ -44,7 +44,7 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
-    pub(crate) fn insert(&mut self, lock: &LockName, waiter: &Waiter, many: &ManyIndex) {
+    pub(crate) fn insert(&mut self, lock: &LockName, waiter: &Waiter, many: &MultiLockIndex) {
         self.by_key.insert(waiter.key, waiter.ticket);
         if let Some(party) = Party::of_waiter(waiter) {
             self.by_party.insert((party, waiter.ticket), lock.clone());

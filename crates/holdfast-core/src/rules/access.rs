@@ -1,7 +1,7 @@
 //! Changes of the access policy, and commands of authenticated callers.
 
 use crate::commands::op::Op;
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::table::LockTable;
 use crate::values::access::{AccessPolicy, AccessText};
 use crate::values::caller::{Caller, Quota, QuotaKind};
@@ -15,7 +15,7 @@ impl LockTable {
             return Err(Rejection::RevisionConflict { current: self.cluster.access.revision });
         }
         self.cluster.access = wanted;
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     /// The rejection for a waiter that has just left the queue with [`crate::Cause::QuotaFull`].

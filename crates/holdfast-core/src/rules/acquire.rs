@@ -6,7 +6,7 @@
 //! lock after a release.
 
 use crate::commands::op::Acquire;
-use crate::commands::outcome::{Answer, Grant, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Grant, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, HoldExtras};
 use crate::locks::lock::{Lock, QUEUE_LEN_MAX};
@@ -112,7 +112,7 @@ impl LockTable {
         self.indexes.timers.clear(former, ticket);
         self.indexes.timers.set(until, ticket, &attempt.lock);
         self.arrive(attempt.key, attempt.origin);
-        self.answer_waiter(attempt, ticket)
+        self.waiter_outcome(attempt, ticket)
     }
 
     fn acquire_free(
@@ -144,7 +144,7 @@ impl LockTable {
         };
         let grant = self.grant_of(&hold);
         let slots = self.begin_hold(&attempt.lock, hold, false, None);
-        Ok(Answer::Granted(Grant { slots, ..grant }))
+        Ok(CommandOutput::Granted(Grant { slots, ..grant }))
     }
 
     fn acquire_busy(
@@ -177,7 +177,7 @@ impl LockTable {
         self.emit_queued(&attempt.lock, &waiter);
         self.enqueue(&attempt.lock, waiter);
         self.arrive(attempt.key, attempt.origin);
-        self.answer_waiter(attempt, ticket)
+        self.waiter_outcome(attempt, ticket)
     }
 
     /// Records that a call joined a waiting attempt. This counts as a heartbeat of its node.
@@ -190,7 +190,7 @@ impl LockTable {
 
     /// Builds the response for a newly queued attempt. Its node's heartbeat may already have advanced the
     /// queue, in which case the attempt holds the lock or was removed for exceeding its quota.
-    fn answer_waiter(&mut self, attempt: &Acquire, ticket: Ticket) -> Outcome {
+    fn waiter_outcome(&mut self, attempt: &Acquire, ticket: Ticket) -> Outcome {
         self.grant_next(&attempt.lock);
         let Some(record) = self.lock_mut(&attempt.lock) else {
             return Err(self.quota_rejection(&attempt.key));
@@ -198,13 +198,13 @@ impl LockTable {
         if let Some(hold) = record.hold_mut(&attempt.key) {
             hold.mark_delivered(hold.origin()); // This call delivers the grant.
             let hold = hold.clone();
-            return Ok(Answer::Granted(self.grant_of(&hold)));
+            return Ok(CommandOutput::Granted(self.grant_of(&hold)));
         }
         let ahead = record.place_of(ticket).ok_or_else(|| self.quota_rejection(&attempt.key))?;
         if attempt.wait.ms() == 0 {
             return self.stop_waiting(&attempt.lock, ticket);
         }
-        Ok(Answer::Queued { place: ahead as u64 + 1 })
+        Ok(CommandOutput::Queued { place: ahead as u64 + 1 })
     }
 
     /// Removes a waiter that has retried with a zero wait.
@@ -237,14 +237,14 @@ impl LockTable {
         key: &AttemptKey,
         ttl: Option<Ttl>,
         delivered_to: Option<Origin>,
-    ) -> Answer {
+    ) -> CommandOutput {
         let now = self.now;
         let hold =
             self.lock_mut(lock).and_then(|lock| lock.hold_mut(key)).expect("the caller has seen the hold");
         hold.mark_delivered(delivered_to);
         let Some(former) = hold.lease.own() else {
             let hold = hold.clone(); // Its session is renewed by its own calls alone.
-            return Answer::Granted(self.grant_of(&hold));
+            return CommandOutput::Granted(self.grant_of(&hold));
         };
         let renewed = former.renewed(now, ttl);
         let span = hold.within_max(renewed);
@@ -254,7 +254,7 @@ impl LockTable {
         self.indexes.timers.clear(former.deadline, ticket);
         self.indexes.timers.set(span.deadline, ticket, lock);
         self.claim_with(key);
-        Answer::Granted(grant)
+        CommandOutput::Granted(grant)
     }
 
     /// Changes the number of permits. Waiters that need more than the new limit leave the queue.
@@ -272,7 +272,7 @@ impl LockTable {
             self.end_wait(name, waiter.expect("the waiter is queued"), Cause::LimitChanged);
         }
         self.grant_next(name);
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     /// The rejection for an attempt that finds the lock busy and does not wait.

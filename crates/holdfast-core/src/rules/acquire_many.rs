@@ -1,12 +1,12 @@
 //! Acquiring multiple locks atomically.
 
 use crate::commands::op::AcquireMany;
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::boxed_extras::BoxedExtras;
 use crate::locks::hold::Hold;
 use crate::locks::lock::QUEUE_LEN_MAX;
-use crate::locks::many::Many;
+use crate::locks::many::MultiLock;
 use crate::locks::origins::Origins;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::wait_index::Party;
@@ -15,7 +15,7 @@ use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest};
 use crate::values::caller::QuotaKind;
 use crate::values::ids::AttemptKey;
-use crate::values::lock_list::{Item, LockList, Place};
+use crate::values::lock_list::{AttemptRef, Item, LockList};
 use crate::values::text::Metadata;
 
 impl LockTable {
@@ -49,7 +49,7 @@ impl LockTable {
 
     /// Whether an attempt can be made with this token, and this share, at this lock.
     fn check_new(&self, whole: &AttemptKey, item: &Item) -> Result<(), Rejection> {
-        let Item { place: Place { lock: name, key }, share } = item;
+        let Item { place: AttemptRef { lock: name, key }, share } = item;
         let lock = self.locks.get(name);
         if lock.is_some_and(|lock| lock.hold(key).is_some()) || self.waiter(name, key).is_some() {
             return Err(Rejection::TokenConflict); // It is used for this lock alone.
@@ -93,9 +93,9 @@ impl LockTable {
             self.begin_hold(&item.place.lock, hold, false, None);
         }
         let places = places_of(&attempt.items);
-        let answer = self.granted_many(&places);
+        let output = self.granted_many(&places);
         self.many.insert(attempt.key, places);
-        answer
+        output
     }
 
     fn acquire_many_busy(&mut self, attempt: &AcquireMany) -> Outcome {
@@ -126,11 +126,11 @@ impl LockTable {
             self.reindex(&item.place.lock);
         }
         self.arrive(attempt.items.first().place.key, attempt.origin);
-        self.answer_many_waiter(attempt)
+        self.many_waiter_outcome(attempt)
     }
 
     /// Returns the same grants and renews their leases.
-    fn repeat_held_many(&mut self, attempt: &AcquireMany, many: &Many) -> Outcome {
+    fn repeat_held_many(&mut self, attempt: &AcquireMany, many: &MultiLock) -> Outcome {
         for Item { place, share } in attempt.items.iter() {
             let Some(hold) = self.hold(place).filter(|_| many.places.contains(place)) else {
                 let ended = self.tombstones.get(&place.key, self.now).map(Tombstone::rejection);
@@ -154,7 +154,7 @@ impl LockTable {
     }
 
     /// Handles a waiter's retry: keeps its queue positions, restarts its timeout and records the request.
-    fn repeat_queued_many(&mut self, attempt: &AcquireMany, many: &Many) -> Outcome {
+    fn repeat_queued_many(&mut self, attempt: &AcquireMany, many: &MultiLock) -> Outcome {
         let is_same = |Item { place, share }: &Item| {
             let waiter = self.waiter(&place.lock, &place.key);
             waiter.is_some_and(|waiter| {
@@ -178,11 +178,11 @@ impl LockTable {
             }
         }
         self.arrive(attempt.items.first().place.key, attempt.origin);
-        self.answer_many_waiter(attempt)
+        self.many_waiter_outcome(attempt)
     }
 
     /// Answers an attempt that was just queued.
-    fn answer_many_waiter(&mut self, attempt: &AcquireMany) -> Outcome {
+    fn many_waiter_outcome(&mut self, attempt: &AcquireMany) -> Outcome {
         let places = places_of(&attempt.items);
         let first = &attempt.items.first().place;
         self.grant_next(&first.lock);
@@ -197,12 +197,12 @@ impl LockTable {
         if attempt.wait.ms() == 0 {
             return self.stop_waiting_for_many(attempt);
         }
-        let place_of = |place: &Place| {
+        let place_of = |place: &AttemptRef| {
             let ticket = self.indexes.waits.ticket(&place.key)?;
             self.locks.get(&place.lock)?.place_of(ticket)
         };
         let ahead = places.iter().filter_map(place_of).max().expect("the attempt is queued");
-        Ok(Answer::Queued { place: ahead as u64 + 1 })
+        Ok(CommandOutput::Queued { place: ahead as u64 + 1 })
     }
 
     /// Removes a waiter that has retried with a zero wait.
@@ -218,6 +218,6 @@ impl LockTable {
     }
 }
 
-fn places_of(items: &LockList<Item>) -> Vec<Place> {
+fn places_of(items: &LockList<Item>) -> Vec<AttemptRef> {
     items.iter().map(|item| item.place.clone()).collect()
 }

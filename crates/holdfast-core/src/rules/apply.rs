@@ -2,7 +2,7 @@
 
 use crate::activity::recent::Activity;
 use crate::commands::op::{Batch, Op, Run};
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::event::Event;
 use crate::keys::space::KeyChange;
 use crate::rules::expiry::EXPIRIES_PER_ENTRY;
@@ -37,7 +37,7 @@ impl LockTable {
     #[doc(hidden)]
     pub fn apply_with_bound(&mut self, batch: &Batch, expiries_max: u64) -> Applied {
         if self.cluster.reopens_since.is_some() {
-            self.reopen(batch);
+            self.advance_fences(batch);
         }
         self.entry.arrivals.clear();
         self.advance_to(batch.now, expiries_max);
@@ -89,12 +89,12 @@ impl LockTable {
             Op::Unclaim { lock, fence } => self.unclaim(lock, *fence),
             Op::NodeHeartbeat { node, boot } => {
                 self.node_heartbeat(*node, *boot);
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
             Op::Register { node, storage } => self.register(*node, *storage),
-            Op::Found { cluster } => {
+            Op::InitClusterId { cluster } => {
                 self.cluster.id.get_or_insert(*cluster);
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
             Op::AcquireMany(attempt) => self.acquire_many(attempt),
             Op::RenewMany { key, named, ttl } => self.renew_many(key, named.as_ref(), *ttl),
@@ -103,14 +103,14 @@ impl LockTable {
             Op::ForceLeave { lock, owner, by } => self.force_leave(lock, owner, by),
             Op::RecordWallClock { unix_ms } => {
                 self.cluster.wall_clock.record(self.now, *unix_ms);
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
             Op::AcquireWithOptions(attempt) => self.acquire_with_options(attempt),
             Op::ReleaseDone { lock, key } => self.release(lock, key, Run::Done),
-            Op::Reopen { .. } => Ok(Answer::Done),
+            Op::AdvanceFences { .. } => Ok(CommandOutput::Done),
             Op::RaiseVersion { to } => {
                 self.raise_version(*to);
-                Ok(Answer::Done)
+                Ok(CommandOutput::Done)
             }
             Op::SetAccess { replaces, text } => self.set_access(*replaces, text),
             Op::AsCaller { caller, op } => self.run_as(caller, op),
@@ -140,7 +140,7 @@ impl LockTable {
 
     fn register(&mut self, node: NodeId, storage: StorageId) -> Outcome {
         if self.cluster.nodes.register(node, storage) {
-            Ok(Answer::Done)
+            Ok(CommandOutput::Done)
         } else {
             Err(Rejection::ForeignStorage)
         }

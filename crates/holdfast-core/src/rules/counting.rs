@@ -4,7 +4,7 @@ use imbl::OrdMap;
 use triomphe::Arc;
 
 use crate::commands::op::{Op, RefusalReport};
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::event::Event;
 use crate::keys::space::KeySpace;
 use crate::locks::lock::Lock;
@@ -41,7 +41,7 @@ impl LockTable {
                 self.activity.count_unnamed_refusals(self.now, report.unnamed);
             }
         }
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     fn count_refusals(&mut self, lock: &LockName, owner: &Owner, count: u64) {
@@ -52,7 +52,7 @@ impl LockTable {
 
 fn oldest_fence(locks: &OrdMap<LockName, Arc<Lock>>, keys: &KeySpace, name: &LockName) -> Option<Fence> {
     let of_hold = locks.get(name).and_then(|lock| Some(lock.holders.first()?.fence));
-    of_hold.or_else(|| Some(keys.takes_named(name).next()?.fence))
+    of_hold.or_else(|| Some(keys.redis_locks_named(name).next()?.fence))
 }
 
 /// The lock and the owner of an acquire that was rejected because of contention.

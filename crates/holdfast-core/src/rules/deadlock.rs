@@ -16,7 +16,7 @@ use crate::locks::wait_index::Party;
 use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Ticket};
-use crate::values::lock_list::Place;
+use crate::values::lock_list::AttemptRef;
 use crate::values::share::Share;
 use crate::values::text::LockName;
 
@@ -26,7 +26,7 @@ const VISITS_MAX: usize = 1_024;
 /// A node in the wait-for graph: a waiting attempt that blocks another.
 struct Step {
     /// The locks that the attempt waits for.
-    places: Vec<Place>,
+    places: Vec<AttemptRef>,
     /// The previous step; none if the new wait depends on this one directly.
     from: Option<usize>,
     /// The lock at which this attempt blocks the previous step.
@@ -131,7 +131,7 @@ impl Search<'_> {
         }
         let places = match self.table.many.of(&key) {
             Some(many) => many.places.clone(),
-            None => vec![Place { lock: name.clone(), key }],
+            None => vec![AttemptRef { lock: name.clone(), key }],
         };
         if self.seen.insert(places[0].key) {
             self.todo.push_back(self.steps.len());

@@ -12,7 +12,7 @@
 //! Both operations can be retried. Proclaiming the current value emits no event. The old hold's tombstone records the
 //! successor, so repeating a hand-over to the same owner succeeds for as long as the tombstone lasts.
 
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::events::event::EventKind;
 use crate::locks::hold::Hold;
@@ -44,7 +44,7 @@ impl LockTable {
             let what = EventKind::Changed { fence: grant.fence, metadata: metadata.clone() };
             self.emit_of_hold(name, &hold, None, what);
         }
-        Ok(Answer::Granted(grant))
+        Ok(CommandOutput::Granted(grant))
     }
 
     /// Atomically transfers the lock to a candidate. Changes nothing if there is no eligible candidate.
@@ -68,7 +68,7 @@ impl LockTable {
         }
         self.grant_from_queue(name, candidate);
         self.grant_next(name);
-        Ok(Answer::Released { fence: Some(fence) })
+        Ok(CommandOutput::Released { fence: Some(fence) })
     }
 
     /// The owner's first present waiter that needs only this lock. Both the hold and the waiter must be exclusive.
@@ -87,7 +87,7 @@ impl LockTable {
     fn repeat_hand_over(&self, key: &AttemptKey, to: &Owner) -> Outcome {
         match self.tombstones.get(key, self.now) {
             Some(tombstone) if tombstone.successor.as_deref() == Some(to) => {
-                Ok(Answer::Released { fence: tombstone.fence() })
+                Ok(CommandOutput::Released { fence: tombstone.fence() })
             }
             _ => Err(self.why_not_held(key)),
         }

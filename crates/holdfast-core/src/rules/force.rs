@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::events::event::{Event, EventKind, Intervention};
 use crate::locks::hold::Hold;
@@ -14,7 +14,7 @@ use crate::values::owner::Owner;
 use crate::values::text::LockName;
 
 impl LockTable {
-    /// Ends the hold with this fence. A recent identical command is reported as such ([`Answer::is_duplicate`]),
+    /// Ends the hold with this fence. A recent identical command is reported as such ([`CommandOutput::is_duplicate`]),
     /// so that a retry learns what its first try did.
     pub(crate) fn force_release(&mut self, name: &LockName, fence: Fence, by: &Intervention) -> Outcome {
         let first = self.entry.events.len();
@@ -22,14 +22,14 @@ impl LockTable {
         let hold = self.locks.get(name).and_then(|lock| lock.holders.iter().find(is_match));
         match hold.map(|hold| hold.key) {
             Some(key) => drop(self.give_up(name, &key, Cause::Forced)),
-            None if self.force_take(name, fence) => {}
+            None if self.force_redis_lock(name, fence) => {}
             None if self.was_forced(name, |what| is_forced_end(what, fence), None) => {
-                return Ok(Answer::Left { count: 0 });
+                return Ok(CommandOutput::Left { count: 0 });
             }
             None => return Err(Rejection::NotHolder),
         }
         self.attribute_events(first, by);
-        Ok(Answer::Released { fence: Some(fence) })
+        Ok(CommandOutput::Released { fence: Some(fence) })
     }
 
     /// Removes all of an owner's waiters. Duplicates are handled as in [`LockTable::force_release`].
@@ -41,7 +41,7 @@ impl LockTable {
         if tickets.is_empty() {
             let is_theirs = |what: &EventKind| *what == EventKind::Left(Cause::Forced);
             return match self.was_forced(name, is_theirs, Some((owner, by))) {
-                true => Ok(Answer::Left { count: 0 }),
+                true => Ok(CommandOutput::Left { count: 0 }),
                 false => Err(Rejection::NoSuchWaiter),
             };
         }
@@ -52,7 +52,7 @@ impl LockTable {
         }
         self.grant_next(name);
         self.attribute_events(first, by);
-        Ok(Answer::Left { count })
+        Ok(CommandOutput::Left { count })
     }
 
     /// Closes a session, unless it has an attempt that the operator has not seen. Duplicates are handled as in
@@ -65,18 +65,18 @@ impl LockTable {
     ) -> Outcome {
         if self.sessions.get(id).is_none() {
             let ended = self.sessions.ended(id, self.now).filter(|ended| ended.cause == Cause::Forced);
-            return ended.map(|_| Answer::Left { count: 0 }).ok_or(Rejection::SessionNotFound);
+            return ended.map(|_| CommandOutput::Left { count: 0 }).ok_or(Rejection::SessionNotFound);
         }
         let contents = self.sessions.contents(id);
         let newest = contents.holds.keys().next_back().max(contents.waits.keys().next_back());
         if newest.zip(last_ticket).is_some_and(|(newest, seen)| newest.0 > seen) {
-            return Ok(Answer::Done);
+            return Ok(CommandOutput::Done);
         }
         let first = self.entry.events.len();
         let released = self.close_session(id, Cause::Forced);
         self.sessions.forced.remove(&id); // No renewal is left to report them.
         self.attribute_events(first, by);
-        Ok(Answer::SessionEnded { released })
+        Ok(CommandOutput::SessionEnded { released })
     }
 
     /// The number of the last attempt or session that was started.

@@ -1,7 +1,7 @@
 //! The rules of holds with a minimum or a maximum duration.
 
 use crate::commands::op::{AcquireWithOptions, Run};
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
 use crate::table::LockTable;
@@ -37,7 +37,7 @@ impl LockTable {
         name: &LockName,
         key: &AttemptKey,
         run: Run,
-    ) -> Option<Answer> {
+    ) -> Option<CommandOutput> {
         let hold = self.locks.get(name)?.hold(key)?;
         let (fence, is_first) = (hold.fence, !hold.is_releasing());
         let left_ms = hold.granted_at.after(hold.options()?.min_hold_ms()).since(self.now);
@@ -73,13 +73,18 @@ impl LockTable {
     }
 
     /// The answer to a release.
-    pub(crate) fn released(&self, name: &LockName, fence: Option<Fence>, effective_in_ms: u64) -> Answer {
+    pub(crate) fn released(
+        &self,
+        name: &LockName,
+        fence: Option<Fence>,
+        effective_in_ms: u64,
+    ) -> CommandOutput {
         let is_done = fence.is_some_and(|fence| self.is_done_by(name, fence));
         match fence {
             Some(fence) if is_done || effective_in_ms > 0 => {
-                Answer::ReleasedWithOptions { fence, effective_in_ms, is_done }
+                CommandOutput::ReleasedWithOptions { fence, effective_in_ms, is_done }
             }
-            _ => Answer::Released { fence },
+            _ => CommandOutput::Released { fence },
         }
     }
 }

@@ -18,15 +18,16 @@ impl LockTable {
         writes: &Overlay,
         key_bytes_max: Option<u64>,
     ) -> Result<(), Rejection> {
-        if writes.next_take.fence.0 - 1 > Fence::MAX.0 {
+        if writes.next_redis_lock.fence.0 - 1 > Fence::MAX.0 {
             return Err(Rejection::FencesExhausted);
         }
         let Some(caller) = owner.caller() else { return Ok(()) };
-        let is_own_take =
-            |entry: &Entry| entry.take.as_ref().is_some_and(|take| take.owner.caller() == Some(caller));
-        let more_takes = self.growth(writes, |_, entry| is_own_take(entry).into());
-        if more_takes > 0 {
-            self.callers.check(owner, QuotaKind::Holds, more_takes as usize)?;
+        let is_own_redis_lock = |entry: &Entry| {
+            entry.redis_lock.as_ref().is_some_and(|redis_lock| redis_lock.owner.caller() == Some(caller))
+        };
+        let more_redis_locks = self.growth(writes, |_, entry| is_own_redis_lock(entry).into());
+        if more_redis_locks > 0 {
+            self.callers.check(owner, QuotaKind::Holds, more_redis_locks as usize)?;
         }
         key_bytes_max.map_or(Ok(()), |limit| self.check_key_bytes(caller, writes, limit))
     }
@@ -45,14 +46,14 @@ impl LockTable {
     ///
     /// A Redis lock can be deleted only once, so a deletion needs no bound. Other changes can be repeated, so they are limited.
     fn allowance(&self, writes: &Overlay, limit: u64) -> u64 {
-        let takes_nothing = writes.next_take.fence.0 == self.counters.fence + 1;
+        let takes_nothing = writes.next_redis_lock.fence.0 == self.counters.fence + 1;
         if !takes_nothing || writes.bytes > self.keys.bytes + RELEASE_BYTES_MAX {
             return 0;
         }
-        let is_taken = |key: &Key| self.keys.entries.get(key).is_some_and(|entry| entry.take.is_some());
-        let of_takes = writes.written.iter().filter(|(key, _)| is_taken(key));
-        let allowances =
-            of_takes.map(|(_, entry)| if entry.is_none() { u64::MAX } else { limit / 4 + RELEASE_BYTES_MAX });
+        let is_taken = |key: &Key| self.keys.entries.get(key).is_some_and(|entry| entry.redis_lock.is_some());
+        let of_redis_locks = writes.written.iter().filter(|(key, _)| is_taken(key));
+        let allowances = of_redis_locks
+            .map(|(_, entry)| if entry.is_none() { u64::MAX } else { limit / 4 + RELEASE_BYTES_MAX });
         allowances.max().unwrap_or(0)
     }
 

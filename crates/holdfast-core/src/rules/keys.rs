@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 
 use triomphe::Arc;
 
-use crate::commands::outcome::{Answer, Outcome};
+use crate::commands::outcome::{CommandOutput, Outcome};
 use crate::events::cause::Cause;
 use crate::events::event::EventKind;
 use crate::keys::overlay::{Base, Overlay, Written};
-use crate::keys::space::{KeyChange, KeyState, TakeView};
+use crate::keys::space::{KeyChange, KeyState, RedisLockView};
 use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::time::epoch::Epoch;
 use crate::transactions::effect::{Change, Effect, Expiry};
-use crate::transactions::entry::{Entry, Take};
+use crate::transactions::entry::{Entry, RedisLock};
 use crate::transactions::key::Key;
 use crate::transactions::transaction::{Author, CallId, Proposal, Step, Transaction, Verdict};
 use crate::values::caller::CallerName;
@@ -63,7 +63,7 @@ impl LockTable {
     pub(crate) fn unreserve(&mut self, call: CallId) -> Outcome {
         self.keys.state.revision += 1;
         self.keys.state.reservations.remove(call);
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     /// Whether all keys that the proposal has read are unchanged, and are still served.
@@ -94,7 +94,7 @@ impl LockTable {
     pub(crate) fn set_epoch(&mut self, unix_ms: u64) -> Outcome {
         let epoch = self.keys.state.epoch.unwrap_or(Epoch::fixed(unix_ms));
         self.keys.state.epoch = Some(epoch.corrected(self.now, unix_ms));
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     fn key_base(&self) -> Base<'_> {
@@ -107,12 +107,12 @@ impl LockTable {
         }
     }
 
-    fn verdict(&self, call: CallId, is_committed: bool) -> Answer {
+    fn verdict(&self, call: CallId, is_committed: bool) -> CommandOutput {
         let KeyState { revision, ref reservations, .. } = self.keys.state;
         if is_committed {
-            return Answer::Transacted(Verdict::Committed { revision });
+            return CommandOutput::Transacted(Verdict::Committed { revision });
         }
-        Answer::Transacted(Verdict::Conflict { revision, is_reserved: reservations.has(call) })
+        CommandOutput::Transacted(Verdict::Conflict { revision, is_reserved: reservations.has(call) })
     }
 
     /// Computes the writes. Returns `None` if an effect is rejected, so that the node reruns the commands and
@@ -129,7 +129,7 @@ impl LockTable {
             version: self.keys.state.revision,
             now: self.now,
             caller: caller.and_then(|name| CallerName::new(name).ok()),
-            next_take: Take { fence, owner, granted_at: self.now, connection: author.connection },
+            next_redis_lock: RedisLock { fence, owner, granted_at: self.now, connection: author.connection },
         };
         let mut writes = Vec::new();
         for step in &proposal.steps {
@@ -145,20 +145,22 @@ impl LockTable {
         proposal: &Proposal,
         Staged { writes, overlay }: &Staged<'_>,
     ) {
-        self.counters.fence = overlay.next_take.fence.0 - 1;
+        self.counters.fence = overlay.next_redis_lock.fence.0 - 1;
         self.report_dropped_lists(writes, overlay);
         for (key, entry, step) in writes {
             self.mark_original_changed(key);
             let former = self.put_key(key, entry.clone());
-            let take = former.as_ref().and_then(|former| former.take.as_ref());
+            let redis_lock = former.as_ref().and_then(|former| former.redis_lock.as_ref());
             let fence = entry.as_ref().and_then(|entry| entry.fence());
-            if let Some(take) = take.filter(|take| Some(take.fence) != fence) {
-                self.end_take(key, take, cause_of_end(take, author, step));
+            if let Some(redis_lock) = redis_lock.filter(|redis_lock| Some(redis_lock.fence) != fence) {
+                self.end_redis_lock(key, redis_lock, cause_of_end(redis_lock, author, step));
             }
-            if let Some(entry) = entry.as_ref().filter(|_| fence != take.map(|take| take.fence)) {
+            if let Some(entry) =
+                entry.as_ref().filter(|_| fence != redis_lock.map(|redis_lock| redis_lock.fence))
+            {
                 // A later step may set the TTL.
                 let last = overlay.written[key].as_ref().filter(|last| last.fence() == fence);
-                self.begin_take(key, last.unwrap_or(entry));
+                self.begin_redis_lock(key, last.unwrap_or(entry));
             }
         }
         for effect in proposal.effects() {
@@ -197,8 +199,12 @@ impl LockTable {
     }
 
     /// Deletes the key that has this name and fence, for an operator. Returns whether there was one.
-    pub(crate) fn force_take(&mut self, name: &LockName, fence: Fence) -> bool {
-        let key = self.keys.takes_named(name).find(|take| take.fence == fence).map(|take| take.key.clone());
+    pub(crate) fn force_redis_lock(&mut self, name: &LockName, fence: Fence) -> bool {
+        let key = self
+            .keys
+            .redis_locks_named(name)
+            .find(|redis_lock| redis_lock.fence == fence)
+            .map(|redis_lock| redis_lock.key.clone());
         let Some(key) = key else { return false };
         self.mark_original_changed(&key);
         self.remove_key(&key, Cause::Forced);
@@ -214,8 +220,10 @@ impl LockTable {
             if let Some(lease) = entry.lease {
                 entry.set_expiry(Expiry::AfterMs(lease.ttl_ms.get()), self.now);
             }
-            if let Some(take) = entry.take.as_mut().filter(|take| take.fence > last_known) {
-                take.fence = self.next_fence().unwrap_or(take.fence);
+            if let Some(redis_lock) =
+                entry.redis_lock.as_mut().filter(|redis_lock| redis_lock.fence > last_known)
+            {
+                redis_lock.fence = self.next_fence().unwrap_or(redis_lock.fence);
             }
             self.keys.put(&key, Some(Arc::new(entry)));
         }
@@ -232,8 +240,8 @@ impl LockTable {
         if former.as_ref().is_some_and(|former| former.is_list()) {
             self.keys.changes.push((self.keys.state.revision, KeyChange::ListDropped(key.clone())));
         }
-        if let Some(take) = former.as_ref().and_then(|former| former.take.as_ref()) {
-            self.end_take(key, take, cause);
+        if let Some(redis_lock) = former.as_ref().and_then(|former| former.redis_lock.as_ref()) {
+            self.end_redis_lock(key, redis_lock, cause);
         }
         self.grant_lock_of(key);
     }
@@ -257,30 +265,34 @@ impl LockTable {
         }
     }
 
-    fn begin_take(&mut self, key: &Key, entry: &Entry) {
+    fn begin_redis_lock(&mut self, key: &Key, entry: &Entry) {
         let name = key.display_name();
-        let Some(take) = TakeView::of(name.as_str(), key, entry) else { return };
+        let Some(redis_lock) = RedisLockView::of(name.as_str(), key, entry) else { return };
         let what = EventKind::Acquired {
-            fence: take.fence,
-            ttl: take.ttl,
-            expires_in_ms: take.expires_in_ms(self.now),
-            metadata: take.metadata(),
+            fence: redis_lock.fence,
+            ttl: redis_lock.ttl,
+            expires_in_ms: redis_lock.expires_in_ms(self.now),
+            metadata: redis_lock.metadata(),
             from_queue: false,
             max_left_ms: None,
             waited_ms: None,
         };
-        self.emit_of_take(&name, take.owner, take.fence, what);
+        self.emit_of_redis_lock(&name, redis_lock.owner, redis_lock.fence, what);
     }
 
-    fn end_take(&mut self, key: &Key, take: &Take, cause: Cause) {
-        let what = EventKind::Ended { fence: take.fence, cause, held_ms: self.now.since(take.granted_at) };
-        self.emit_of_take(&key.display_name(), &take.owner, take.fence, what);
+    fn end_redis_lock(&mut self, key: &Key, redis_lock: &RedisLock, cause: Cause) {
+        let what = EventKind::Ended {
+            fence: redis_lock.fence,
+            cause,
+            held_ms: self.now.since(redis_lock.granted_at),
+        };
+        self.emit_of_redis_lock(&key.display_name(), &redis_lock.owner, redis_lock.fence, what);
     }
 
-    fn emit_of_take(&mut self, name: &LockName, owner: &Owner, fence: Fence, what: EventKind) {
+    fn emit_of_redis_lock(&mut self, name: &LockName, owner: &Owner, fence: Fence, what: EventKind) {
         self.emit(
             name,
-            (owner.clone(), AttemptKey::of_take(fence), Share::Exclusive, Slots::NONE),
+            (owner.clone(), AttemptKey::of_redis_lock(fence), Share::Exclusive, Slots::NONE),
             None,
             what,
         );
@@ -288,8 +300,8 @@ impl LockTable {
 }
 
 /// A take counts as deleted if another connection removed or replaced it without reading it first.
-fn cause_of_end(take: &Take, author: &Author, step: &Step) -> Cause {
+fn cause_of_end(redis_lock: &RedisLock, author: &Author, step: &Step) -> Cause {
     let is_whole = !matches!(&step.effect, Effect::Write(_, change) if !change.is_whole());
-    let is_deleted = is_whole && !step.has_looked && take.connection != author.connection;
+    let is_deleted = is_whole && !step.has_looked && redis_lock.connection != author.connection;
     if is_deleted { Cause::Deleted } else { Cause::Released }
 }

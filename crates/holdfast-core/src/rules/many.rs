@@ -5,23 +5,23 @@
 //!
 //! The first lock has the timer of the wait, and its hold tracks the calls that may deliver the grant.
 
-use crate::commands::outcome::{Answer, ManyGrant, Outcome};
+use crate::commands::outcome::{CommandOutput, ManyGrant, Outcome};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
-use crate::locks::many::Many;
+use crate::locks::many::MultiLock;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::waiter::Waiter;
 use crate::table::LockTable;
 use crate::values::ids::{AttemptKey, Fence};
-use crate::values::lock_list::Place;
+use crate::values::lock_list::AttemptRef;
 
 impl LockTable {
     /// Builds the result for an attempt that holds all these locks.
-    pub(crate) fn granted_many(&self, places: &[Place]) -> Outcome {
+    pub(crate) fn granted_many(&self, places: &[AttemptRef]) -> Outcome {
         let hold = |place| self.hold(place).expect("the attempt holds all its locks");
         let spans = places.iter().map(|place| self.span_of(hold(place)));
         let with_slots = places.iter().map(hold).filter(|hold| !hold.extras.slots.is_empty());
-        Ok(Answer::GrantedMany(ManyGrant {
+        Ok(CommandOutput::GrantedMany(ManyGrant {
             fences: places.iter().map(|place| (place.lock.clone(), hold(place).fence)).collect(),
             ttl: spans.clone().map(|span| span.ttl).min().expect("the attempt has a lock"),
             expires_in_ms: spans.map(|span| span.left_ms(self.now)).min().unwrap_or(0),
@@ -31,7 +31,7 @@ impl LockTable {
 
     /// Whether a multi-lock waiter is first in all its queues, and each lock has room for it.
     pub(crate) fn is_in_turn_elsewhere(&self, key: &AttemptKey) -> bool {
-        let is_next_at = |place: &Place| {
+        let is_next_at = |place: &AttemptRef| {
             !self.is_blocked_by_key(&place.lock)
                 && self.locks.get(&place.lock).is_some_and(|lock| {
                     let next = self.present_waiters(lock).next();
@@ -42,7 +42,7 @@ impl LockTable {
     }
 
     /// Grants all of a waiter's locks. Returns false and leaves the waiter queued if too few fences remain.
-    pub(crate) fn grant_many_from_queue(&mut self, many: &Many) -> bool {
+    pub(crate) fn grant_many_from_queue(&mut self, many: &MultiLock) -> bool {
         if !self.has_fences(many.places.len()) {
             return false;
         }
@@ -84,7 +84,7 @@ impl LockTable {
     }
 
     /// Keeps an unclaimed grant revocable after an operator ends one of its holds. The attempt can no longer resume its wait.
-    fn leave_unclaimed(&mut self, first: &Place, ended: &mut Hold) {
+    fn leave_unclaimed(&mut self, first: &AttemptRef, ended: &mut Hold) {
         let now = self.now;
         let hold = self.hold_mut(first);
         if ended.ticket < hold.ticket {
@@ -110,24 +110,24 @@ impl LockTable {
         }
     }
 
-    fn mark_claimed(&mut self, first: &Place) {
+    fn mark_claimed(&mut self, first: &AttemptRef) {
         let hold = self.hold_mut(first);
         hold.mark_delivered(None);
     }
 
     /// Removes an attempt from all its queues, given any one of its places.
-    pub(crate) fn leave(&mut self, place: &Place, cause: Cause) {
+    pub(crate) fn leave(&mut self, place: &AttemptRef, cause: Cause) {
         let waiter = self.take_place(place);
         self.end_wait(&place.lock, waiter, cause);
     }
 
-    pub(crate) fn take_place(&mut self, place: &Place) -> Waiter {
+    pub(crate) fn take_place(&mut self, place: &AttemptRef) -> Waiter {
         let ticket = self.indexes.waits.ticket(&place.key).expect("the attempt waits");
         self.take_waiter(&place.lock, ticket)
     }
 
     /// The locks that an attempt holds, or waits for.
-    pub fn places_of_many(&self, key: &AttemptKey) -> Option<&[Place]> {
+    pub fn places_of_many(&self, key: &AttemptKey) -> Option<&[AttemptRef]> {
         self.many.get(key).map(|many| many.places.as_slice())
     }
 }

@@ -2,11 +2,11 @@
 
 use std::ops::Bound;
 
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::table::LockTable;
 use crate::values::ids::Fence;
-use crate::values::lock_list::Place;
+use crate::values::lock_list::AttemptRef;
 use crate::values::prefixes::{OwnedPrefixes, Prefixes};
 use crate::values::text::LockName;
 
@@ -24,8 +24,14 @@ impl LockTable {
         self.cluster.prefixes.prefixes.foreign_names(prefix, |from| {
             let mut locks = self.locks.range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded));
             let (Bound::Included(start) | Bound::Excluded(start)) = from else { return None };
-            let take = self.keys.takes_from(start).find(|take| from != Bound::Excluded(take.name));
-            locks.next().map(|(name, _)| name.clone()).into_iter().chain(take.map(|take| take.lock())).min()
+            let redis_lock =
+                self.keys.redis_locks_from(start).find(|redis_lock| from != Bound::Excluded(redis_lock.name));
+            locks
+                .next()
+                .map(|(name, _)| name.clone())
+                .into_iter()
+                .chain(redis_lock.map(|redis_lock| redis_lock.lock()))
+                .min()
         })
     }
 
@@ -53,7 +59,7 @@ impl LockTable {
         self.cluster.prefixes = wanted;
         self.counters.fence = self.counters.fence.max(fences_above.0.min(FENCES_ABOVE_MAX));
         self.end_foreign_waits();
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     /// Empties the queues of foreign locks. Queues are served only afterwards, so none of these waiters is granted.
@@ -65,7 +71,7 @@ impl LockTable {
                     .get(&lock)
                     .into_iter()
                     .flat_map(|record| record.waiters())
-                    .map(|waiter| Place { lock: lock.clone(), key: waiter.key }),
+                    .map(|waiter| AttemptRef { lock: lock.clone(), key: waiter.key }),
             );
         }
         for place in &places {

@@ -1,7 +1,7 @@
 //! Release, and the cleanup after clients that disconnected: abandon and unclaim.
 
 use crate::commands::op::Run;
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, Unclaimed};
 use crate::table::LockTable;
@@ -12,10 +12,10 @@ impl LockTable {
     /// Frees the lock for the attempt that holds it, or takes the attempt out of the queue.
     pub(crate) fn release(&mut self, lock: &LockName, key: &AttemptKey, run: Run) -> Outcome {
         if let Some(fence) = self.give_up(lock, key, Cause::Released) {
-            return Ok(Answer::Released { fence });
+            return Ok(CommandOutput::Released { fence });
         }
-        if let Some(answer) = self.release_with_options(lock, key, run) {
-            return Ok(answer);
+        if let Some(output) = self.release_with_options(lock, key, run) {
+            return Ok(output);
         }
         self.forbid_restart(key);
         match self.tombstones.get(key, self.now) {
@@ -40,8 +40,8 @@ impl LockTable {
     pub(crate) fn release_place(&mut self, lock: &LockName, key: &AttemptKey) -> Option<Option<Fence>> {
         self.give_up(lock, key, Cause::Released).or_else(|| {
             match self.release_with_options(lock, key, Run::Incomplete)? {
-                Answer::ReleasedWithOptions { fence, .. } => Some(Some(fence)),
-                Answer::Released { fence } => Some(fence),
+                CommandOutput::ReleasedWithOptions { fence, .. } => Some(Some(fence)),
+                CommandOutput::Released { fence } => Some(fence),
                 _ => None,
             }
         })
@@ -51,10 +51,10 @@ impl LockTable {
     pub(crate) fn abandon(&mut self, lock: &LockName, key: &AttemptKey, origin: Origin) -> Outcome {
         if let Some(many) = self.many.of(key).cloned() {
             self.abandon_many(&many, origin);
-            return Ok(Answer::Done);
+            return Ok(CommandOutput::Done);
         }
         let ticket = self.indexes.waits.ticket(key);
-        let Some(record) = self.lock_mut(lock) else { return Ok(Answer::Done) };
+        let Some(record) = self.lock_mut(lock) else { return Ok(CommandOutput::Done) };
         let is_given_up = match record.hold_mut(key) {
             Some(hold) => hold.is_given_up_by(origin),
             None => ticket
@@ -66,7 +66,7 @@ impl LockTable {
         } else {
             self.grant_next(lock); // The calls that are left may be at absent nodes.
         }
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     /// Ends a hold and returns `Some(Some(fence))`, or ends a wait and returns `Some(None)`. Returns `None`
@@ -110,7 +110,7 @@ impl LockTable {
         self.grant_next(lock);
         // The attempt's nodes are absent now.
         self.grant_after_node_down();
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     fn unclaim_one(&mut self, lock: &LockName, key: &AttemptKey) {

@@ -1,25 +1,25 @@
 //! Renew, release, abandon and unclaim for attempts at several locks.
 
-use crate::commands::outcome::{Answer, Outcome, Rejection};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::Unclaimed;
-use crate::locks::many::Many;
+use crate::locks::many::MultiLock;
 use crate::locks::tombstone::Tombstone;
 use crate::table::LockTable;
 use crate::time::units::Ttl;
 use crate::values::ids::{AttemptKey, Origin};
-use crate::values::lock_list::{LockList, Place};
+use crate::values::lock_list::{AttemptRef, LockList};
 
 impl LockTable {
     /// Renews the listed leases, or all of the attempt's leases if none are listed.
     pub(crate) fn renew_many(
         &mut self,
         key: &AttemptKey,
-        named: Option<&LockList<Place>>,
+        named: Option<&LockList<AttemptRef>>,
         ttl: Option<Ttl>,
     ) -> Outcome {
         let places = self.places_for(key, named).ok_or_else(|| self.why_not_held(key))?;
-        for Place { lock, key } in &places {
+        for AttemptRef { lock, key } in &places {
             self.check_not_releasing(lock, key).map_err(|rejection| rejection.at(lock))?;
         }
         if let Some(lost) = places.iter().find(|place| self.hold(place).is_none()) {
@@ -29,18 +29,18 @@ impl LockTable {
         self.granted_many(&places)
     }
 
-    pub(crate) fn extend_all(&mut self, places: &[Place], ttl: Option<Ttl>) {
-        for Place { lock, key } in places {
+    pub(crate) fn extend_all(&mut self, places: &[AttemptRef], ttl: Option<Ttl>) {
+        for AttemptRef { lock, key } in places {
             self.extend(lock, key, ttl, None);
         }
     }
 
     /// Frees the locks, or takes the attempt out of all queues.
-    pub(crate) fn release_many(&mut self, key: &AttemptKey, named: Option<&LockList<Place>>) -> Outcome {
+    pub(crate) fn release_many(&mut self, key: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Outcome {
         let Some(places) = self.places_for(key, named) else {
             self.released_before(key)?;
             self.forbid_restart(key);
-            return Ok(Answer::ReleasedMany { fences: Vec::new() });
+            return Ok(CommandOutput::ReleasedMany { fences: Vec::new() });
         };
         for place in &places {
             let is_present = self.hold(place).is_some() || self.waiter(&place.lock, &place.key).is_some();
@@ -48,7 +48,7 @@ impl LockTable {
                 self.released_before(&place.key).map_err(|rejection| rejection.at(&place.lock))?;
             }
         }
-        let released = |place: &Place| {
+        let released = |place: &AttemptRef| {
             self.forbid_restart(&place.key);
             let fence = match self.release_place(&place.lock, &place.key) {
                 Some(fence) => fence,
@@ -56,7 +56,7 @@ impl LockTable {
             };
             (place.lock.clone(), fence)
         };
-        Ok(Answer::ReleasedMany { fences: places.iter().map(released).collect() })
+        Ok(CommandOutput::ReleasedMany { fences: places.iter().map(released).collect() })
     }
 
     /// Succeeds if the attempt was already released, which makes releases idempotent.
@@ -67,25 +67,25 @@ impl LockTable {
         }
     }
 
-    fn places_for(&self, key: &AttemptKey, named: Option<&LockList<Place>>) -> Option<Vec<Place>> {
+    fn places_for(&self, key: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Option<Vec<AttemptRef>> {
         match named {
             Some(places) => Some(places.iter().cloned().collect()),
-            None => self.places_of_many(key).map(<[Place]>::to_vec),
+            None => self.places_of_many(key).map(<[AttemptRef]>::to_vec),
         }
     }
 
     /// Handles a client's disconnect for a multi-lock attempt. See [`LockTable::abandon`].
-    pub(crate) fn abandon_many(&mut self, many: &Many, origin: Origin) {
+    pub(crate) fn abandon_many(&mut self, many: &MultiLock, origin: Origin) {
         let first = &many.places[0];
         if self.hold(first).is_some() {
             if self.hold_mut(first).is_given_up_by(origin) {
-                for Place { lock, key } in &many.places {
+                for AttemptRef { lock, key } in &many.places {
                     self.give_up(lock, key, Cause::Abandoned);
                 }
             }
             return;
         }
-        let is_last = |place: &Place| self.waiter_mut(place).origins.remove(origin);
+        let is_last = |place: &AttemptRef| self.waiter_mut(place).origins.remove(origin);
         if many.places.iter().map(is_last).fold(false, |is_last, too| is_last | too) {
             self.leave(first, Cause::Abandoned);
             self.grant_next(&first.lock);
@@ -96,7 +96,7 @@ impl LockTable {
     }
 
     /// Takes back grants that were not delivered. The attempt resumes its places and its wait.
-    pub(crate) fn unclaim_many(&mut self, many: &Many) {
+    pub(crate) fn unclaim_many(&mut self, many: &MultiLock) {
         let Some(Unclaimed { waiting, origins }) = self.hold_mut(&many.places[0]).take_unclaimed() else {
             return;
         };
@@ -123,7 +123,7 @@ impl LockTable {
         }
     }
 
-    fn exceeds_limit(&self, place: &Place) -> bool {
+    fn exceeds_limit(&self, place: &AttemptRef) -> bool {
         let limit = self.limit_of(&place.lock);
         let waiter = self.waiter(&place.lock, &place.key);
         waiter.zip(limit).is_some_and(|(waiter, limit)| waiter.share.permits() > limit)

@@ -2,7 +2,7 @@
 //!
 //! The old cluster may have run on. So fences, tickets (also the ids of sessions) and event numbers continue far
 //! above anything it can have reached. The first jump happens here, identically on every member. The second covers
-//! the time until the new cluster starts: its first leader reports that in [`Op::Reopen`], before any grant.
+//! the time until the new cluster starts: its first leader reports that in [`Op::AdvanceFences`], before any grant.
 //!
 //! A cluster's first fence is at least [`FENCES_PER_MS`] times its start time in Unix milliseconds. No cluster grants
 //! that fast, so a later cluster has higher fences, whatever state it was seeded with. An implausible clock is ignored.
@@ -109,7 +109,7 @@ impl LockTable {
         self.restart_keys(last_known);
         if let Holds::Ended(by) = &reseed.holds {
             names.iter().for_each(|name| self.end_holds_of(name, by));
-            self.end_takes(by);
+            self.end_redis_locks(by);
         }
         self.grant_after_node_down();
         Ok(())
@@ -122,9 +122,9 @@ impl LockTable {
     }
 
     /// Raises the counters a second time, by the elapsed time on the first leader's wall clock.
-    pub(crate) fn reopen(&mut self, batch: &Batch) {
+    pub(crate) fn advance_fences(&mut self, batch: &Batch) {
         let unix_ms = batch.ops.iter().find_map(|op| match op {
-            Op::Reopen { unix_ms } => Some(*unix_ms),
+            Op::AdvanceFences { unix_ms } => Some(*unix_ms),
             _ => None,
         });
         let Some((since, now)) = self.cluster.reopens_since.zip(unix_ms) else { return };
@@ -198,14 +198,14 @@ impl LockTable {
 
     /// Revokes Redis locks, except those that may be counters. Resetting a counter would do more harm than
     /// leaving a lock for an operator to release.
-    fn end_takes(&mut self, by: &Intervention) {
+    fn end_redis_locks(&mut self, by: &Intervention) {
         // Data copied from Redis can look like a lock. Preserve its record, so that a hand-back does not delete it from Redis.
         let originals = self.cluster.originals.clone();
-        for take in self.takes().from("") {
-            if self.keys.entries.get(take.key).is_some_and(|entry| entry.may_be_counter()) {
+        for redis_lock in self.redis_locks().from("") {
+            if self.keys.entries.get(redis_lock.key).is_some_and(|entry| entry.may_be_counter()) {
                 continue;
             }
-            self.force_release(&take.lock(), take.fence, by).expect("the hold exists");
+            self.force_release(&redis_lock.lock(), redis_lock.fence, by).expect("the hold exists");
             let events = std::mem::take(&mut self.entry.events);
             self.history.extend(&events);
             self.keys.changes.clear();

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::op::{Acquire, SessionRef};
-use crate::commands::outcome::{Answer, Outcome, Rejection, SessionGrant};
+use crate::commands::outcome::{CommandOutput, Outcome, Rejection, SessionGrant};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
 use crate::locks::tombstone::TOMBSTONE_TTL_MS;
@@ -32,7 +32,7 @@ impl LockTable {
             let session = Session { key, owner: owner.clone(), span: LeaseSpan::begin(self.now, ttl) };
             self.indexes.timers.set_session(session.span.deadline, id);
             self.sessions.open(id, session);
-            return Ok(self.session_answer(id));
+            return Ok(self.session_output(id));
         };
         let session = self.sessions.get(id).ok_or(Rejection::SessionExpired)?;
         if session.owner != *owner || session.span.ttl != ttl {
@@ -49,18 +49,20 @@ impl LockTable {
         let deadline = span.deadline;
         self.indexes.timers.clear_session(former.deadline, session.id);
         self.indexes.timers.set_session(deadline, session.id);
-        Ok(self.session_answer(session.id))
+        Ok(self.session_output(session.id))
     }
 
     /// Ends a session. A repeated call gets the same answer.
     pub(crate) fn end_session(&mut self, session: &SessionRef) -> Outcome {
         match (self.check_session(session), self.sessions.ended(session.id, self.now)) {
             (Err(Rejection::SessionExpired), Some(ended)) if ended.cause == Cause::SessionEnded => {
-                Ok(Answer::SessionEnded { released: ended.released })
+                Ok(CommandOutput::SessionEnded { released: ended.released })
             }
             (checked, _) => {
                 checked?;
-                Ok(Answer::SessionEnded { released: self.close_session(session.id, Cause::SessionEnded) })
+                Ok(CommandOutput::SessionEnded {
+                    released: self.close_session(session.id, Cause::SessionEnded),
+                })
             }
         }
     }
@@ -112,7 +114,7 @@ impl LockTable {
         }
     }
 
-    fn session_answer(&mut self, id: SessionId) -> Answer {
+    fn session_output(&mut self, id: SessionId) -> CommandOutput {
         let session = self.sessions.get(id).expect("the session exists");
         let grant = SessionGrant {
             id,
@@ -122,6 +124,10 @@ impl LockTable {
         };
         // A client must renew its session at least once per TTL, so it learns of every revoked hold.
         let forced = self.sessions.recently_forced(id, grant.ttl.ms().max(TOMBSTONE_TTL_MS), self.now);
-        if forced.is_empty() { Answer::Session(grant) } else { Answer::SessionWithForced(grant, forced) }
+        if forced.is_empty() {
+            CommandOutput::Session(grant)
+        } else {
+            CommandOutput::SessionWithForced(grant, forced)
+        }
     }
 }

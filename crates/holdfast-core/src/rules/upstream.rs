@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use triomphe::Arc;
 
-use crate::commands::outcome::{Answer, Outcome};
+use crate::commands::outcome::{CommandOutput, Outcome};
 use crate::events::cause::Cause;
 use crate::rules::expiry::EXPIRIES_PER_ENTRY;
 use crate::rules::reseed::JUMP;
@@ -36,9 +36,9 @@ impl LockTable {
 
     /// The migration phase, which determines the store that serves the keys.
     pub fn upstream_stage(&self) -> Stage {
-        let UpstreamState { revision, phase, tenure, .. } = *self.upstream();
+        let UpstreamState { revision, phase, migration_epoch, .. } = *self.upstream();
         let has_leftovers = phase == Phase::Forwarding && !self.keys.entries.is_empty();
-        Stage { revision, phase, tenure, has_leftovers }
+        Stage { revision, phase, migration_epoch, has_leftovers }
     }
 
     /// Whether clients may read and change the cluster's keys.
@@ -82,9 +82,9 @@ impl LockTable {
         }
         let UpstreamState { revision, last_change, .. } = *self.upstream();
         if revision > change.replaces && last_change == change.id {
-            return Ok(Answer::Transacted(Verdict::Committed { revision }));
+            return Ok(CommandOutput::Transacted(Verdict::Committed { revision }));
         }
-        Ok(Answer::Transacted(Verdict::Conflict { revision, is_reserved: false }))
+        Ok(CommandOutput::Transacted(Verdict::Conflict { revision, is_reserved: false }))
     }
 
     /// Returns the next phase. None if the transition is impossible now; it then has no effect.
@@ -118,8 +118,8 @@ impl LockTable {
                 Some(phase)
             }
             (Transition::TakeOver, Phase::TakingOver) => {
-                self.upstream_mut().tenure += 1;
-                self.upstream_mut().traffic.strays.clear();
+                self.upstream_mut().migration_epoch += 1;
+                self.upstream_mut().traffic.direct_writes.clear();
                 Some(Phase::TakenOver)
             }
             (Transition::HandBack(server), _) if phase.is_local() => {
@@ -147,19 +147,19 @@ impl LockTable {
 
     pub(crate) fn note_traffic(&mut self, more: &Traffic) -> Outcome {
         let traffic = &mut self.upstream_mut().traffic;
-        add_up_to(&mut traffic.strays, &more.strays, TRAFFIC_NAMES_MAX);
+        add_up_to(&mut traffic.direct_writes, &more.direct_writes, TRAFFIC_NAMES_MAX);
         if traffic.generation == more.generation {
             add_up_to(&mut traffic.names, &more.names, TRAFFIC_NAMES_MAX);
             add_up_to(&mut traffic.unsupported, &more.unsupported, UNSUPPORTED_MAX);
         }
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     pub(crate) fn note_reach(&mut self, more: &Reach) -> Outcome {
         let reach = &mut self.upstream_mut().extras.reach;
         reach.databases.extend(&more.databases);
         add_up_to(&mut reach.channels, &more.channels, CHANNELS_MAX);
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     /// Marks an imported key as modified. Call this for every write or deletion, but not for an expiry.
@@ -202,7 +202,7 @@ impl LockTable {
     fn set_server(&mut self, server: &Server) {
         let state = self.upstream_mut();
         if state.server.id != server.id {
-            state.tenure += 1;
+            state.migration_epoch += 1;
         }
         state.server = server.clone();
     }

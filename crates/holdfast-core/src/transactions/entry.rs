@@ -30,7 +30,7 @@ pub(crate) struct Entry {
     /// The revision of its last change.
     pub(crate) version: u64,
     pub(crate) lease: Option<KeyLease>,
-    pub(crate) take: Option<Take>,
+    pub(crate) redis_lock: Option<RedisLock>,
     /// The cost of the value.
     value_cost: u64,
     /// Snapshots encode these fields separately.
@@ -63,7 +63,7 @@ impl KeyLease {
 
 /// The grant of a key that was taken as a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Take {
+pub(crate) struct RedisLock {
     pub(crate) fence: Fence,
     pub(crate) owner: Owner,
     pub(crate) granted_at: ClusterTime,
@@ -72,7 +72,7 @@ pub(crate) struct Take {
 }
 
 impl Entry {
-    /// Returns the entry after a change, or `None` if the key is removed. `version` and `take` are carried over.
+    /// Returns the entry after a change, or `None` if the key is removed. `version` and `redis_lock` are carried over.
     pub(crate) fn changed(
         former: Option<&Self>,
         change: &Change,
@@ -115,7 +115,7 @@ impl Entry {
             value,
             version: 0,
             lease: None,
-            take: None,
+            redis_lock: None,
             value_cost: COLLECTION_COST,
             extras: EntryExtras::default(),
         })
@@ -168,7 +168,7 @@ impl Entry {
     /// script updates with `GET` and `SET` is recorded as one.
     pub(crate) fn may_be_counter(&self) -> bool {
         let Value::String(bytes) = &self.value else { return false };
-        let is_lease = self.take.is_some() && self.lease.is_some();
+        let is_lease = self.redis_lock.is_some() && self.lease.is_some();
         !is_lease && str::from_utf8(bytes).is_ok_and(|text| text.parse::<i64>().is_ok())
     }
 
@@ -177,7 +177,7 @@ impl Entry {
     }
 
     pub(crate) fn fence(&self) -> Option<Fence> {
-        self.take.as_ref().map(|take| take.fence)
+        self.redis_lock.as_ref().map(|redis_lock| redis_lock.fence)
     }
 
     /// The bytes counted towards the size limit of the key space.

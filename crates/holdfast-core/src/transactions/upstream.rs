@@ -13,7 +13,7 @@ use crate::transactions::transaction::Step;
 use crate::values::ids::ClusterId;
 use crate::values::version::ClusterVersion;
 
-/// The maximum number of names in [`Traffic`]. Strays have the same limit.
+/// The maximum number of names in [`Traffic`]. Direct writes have the same limit.
 pub const TRAFFIC_NAMES_MAX: usize = 4_096;
 /// The maximum number of unsupported features in [`Traffic`].
 pub const UNSUPPORTED_MAX: usize = 64;
@@ -29,7 +29,7 @@ pub struct UpstreamState {
     pub phase: Phase,
     /// Incremented on a take-over or a change of upstream server. An upstream reply is valid only if this
     /// value has not changed since the command was forwarded.
-    pub tenure: u64,
+    pub migration_epoch: u64,
     /// When the phase has last changed.
     pub switched_at: ClusterTime,
     /// The upstream.
@@ -150,7 +150,7 @@ pub struct Traffic {
     pub unsupported: BTreeSet<String>,
     /// The database and name of each key written to the upstream since the last take-over, if that take-over has no
     /// [`TakeOverRecord`].
-    pub strays: BTreeSet<(u32, Blob)>,
+    pub direct_writes: BTreeSet<(u32, Blob)>,
 }
 
 /// A transition that applies only if the revision is unchanged.
@@ -192,7 +192,7 @@ pub enum Transition {
     Abort,
     /// Delete some of the keys that a hand-back or an aborted take-over has left.
     DropKeys,
-    /// Empty the [`Traffic`], except for its strays, and the [`Reach`].
+    /// Empty the [`Traffic`], except for its direct writes, and the [`Reach`].
     Forget,
     /// Like `Drain`, for a take-over that keeps [`Originals`].
     DrainWithRecord {
@@ -239,8 +239,8 @@ pub struct Stage {
     pub revision: u64,
     /// The migration phase, which determines the store that serves the keys.
     pub phase: Phase,
-    /// See [`UpstreamState::tenure`].
-    pub tenure: u64,
+    /// See [`UpstreamState::migration_epoch`].
+    pub migration_epoch: u64,
     /// Whether the cluster forwards, and still has keys.
     pub has_leftovers: bool,
 }

@@ -29,7 +29,7 @@ pub struct AttemptKey(pub [u8; 16]);
 
 impl AttemptKey {
     /// Derives an attempt key for the events of a Redis lock, which has no token.
-    pub fn of_take(fence: Fence) -> Self {
+    pub fn of_redis_lock(fence: Fence) -> Self {
         Self((u128::from(fence.0) << 64 | u128::from(u64::MAX)).to_le_bytes())
     }
 }

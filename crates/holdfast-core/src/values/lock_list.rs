@@ -30,14 +30,14 @@ pub trait OfLock {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Item {
     /// A lock and the attempt's key for that lock.
-    pub place: Place,
+    pub place: AttemptRef,
     /// The lock mode: exclusive, shared, or a number of permits.
     pub share: Share,
 }
 
 /// A lock and the attempt's key for that lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Place {
+pub struct AttemptRef {
     /// The lock.
     pub lock: LockName,
     /// The attempt's key at this lock.
@@ -50,7 +50,7 @@ impl OfLock for Item {
     }
 }
 
-impl OfLock for Place {
+impl OfLock for AttemptRef {
     fn lock(&self) -> &LockName {
         &self.lock
     }
@@ -107,8 +107,9 @@ impl<T> From<LockList<T>> for Vec<T> {
 mod tests {
     use super::*;
 
-    fn places(names: impl IntoIterator<Item = String>) -> Result<LockList<Place>, LockListError> {
-        let place = |name: String| Place { lock: LockName::new(&name).unwrap(), key: AttemptKey([0; 16]) };
+    fn places(names: impl IntoIterator<Item = String>) -> Result<LockList<AttemptRef>, LockListError> {
+        let place =
+            |name: String| AttemptRef { lock: LockName::new(&name).unwrap(), key: AttemptKey([0; 16]) };
         LockList::new(names.into_iter().map(place).collect())
     }
 

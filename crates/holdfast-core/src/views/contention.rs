@@ -38,7 +38,7 @@ pub enum Order {
 
 /// Contention for the lock. Counters cover the last hour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Demand {
+pub struct ContentionStats {
     /// Whether a client is waiting or was refused recently. Waiters on standby do not count: the candidates of an
     /// election whose leader renews, and [`Self::once_standby`].
     pub is_contended: bool,
@@ -67,7 +67,7 @@ pub struct Demand {
     pub lost: u64,
 }
 
-/// One lock in a survey.
+/// One lock in a lock report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockRow {
     /// Its name.
@@ -79,7 +79,7 @@ pub struct LockRow {
     /// Whether it looks like an election.
     pub is_election: bool,
     /// Whether the lock was acquired through the Redis port.
-    pub is_take: bool,
+    pub is_redis_lock: bool,
     /// The Redis key that blocks the lock, if any.
     pub plain_key: Option<PlainKey>,
     /// The number of permits in use, and the limit.
@@ -87,12 +87,12 @@ pub struct LockRow {
     /// The remaining lock delay in milliseconds, if one is running.
     pub delay_ms: Option<u64>,
     /// Contention for the lock. Counters cover the last hour.
-    pub demand: Demand,
+    pub stats: ContentionStats,
     /// Who was refused last, and how long ago.
     pub last_refusal: Option<(Owner, u64)>,
 }
 
-/// One hold in a survey.
+/// One hold in a lock report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HoldRow {
     /// Public label.
@@ -111,45 +111,45 @@ pub struct HoldRow {
 pub(super) type Rank = [u64; 4];
 
 impl LockScan {
-    pub(super) fn demand(&self, entry: &Entry<'_>) -> Demand {
-        let (now, past) = (self.now, entry.past);
-        let mut demand = Demand {
-            waited_ms: past.waits.map_or(0, |tally| tally.total(now)),
-            lost: past.losses.map_or(0, |tally| tally.total(now)),
+    pub(super) fn stats(&self, entry: &Entry<'_>) -> ContentionStats {
+        let (now, recent) = (self.now, entry.recent);
+        let mut stats = ContentionStats {
+            waited_ms: recent.waits.map_or(0, |tally| tally.total(now)),
+            lost: recent.losses.map_or(0, |tally| tally.total(now)),
             overdue: self.overdue(entry).count() as u64,
-            ..Demand::default()
+            ..ContentionStats::default()
         };
         let holds = entry.lock.map(|lock| &lock.holders[..]).unwrap_or_default();
         let is_past_period = |hold: &Hold| Some(now.since(hold.granted_at) > hold.options()?.period_ms()?);
-        demand.is_past_period = holds.iter().any(|hold| is_past_period(hold) == Some(true));
-        let is_healthy_run = demand.overdue == 0
+        stats.is_past_period = holds.iter().any(|hold| is_past_period(hold) == Some(true));
+        let is_healthy_run = stats.overdue == 0
             && !holds.is_empty()
             && holds.iter().all(|hold| is_past_period(hold) == Some(false));
         for Wait { waiting_ms, is_once, .. } in self.waits(entry) {
-            demand.waiters += 1;
-            demand.longest_wait_ms = demand.longest_wait_ms.max(waiting_ms);
-            demand.waited_ms = demand.waited_ms.saturating_add(waiting_ms);
+            stats.waiters += 1;
+            stats.longest_wait_ms = stats.longest_wait_ms.max(waiting_ms);
+            stats.waited_ms = stats.waited_ms.saturating_add(waiting_ms);
             if is_once && is_healthy_run {
-                demand.once_standby += 1;
+                stats.once_standby += 1;
             } else {
-                demand.longest_blocked_ms = demand.longest_blocked_ms.max(waiting_ms);
+                stats.longest_blocked_ms = stats.longest_blocked_ms.max(waiting_ms);
             }
         }
-        demand.is_contended = demand.blocked() > 0;
-        if let Some(refusals @ Tally { last_at, note, .. }) = past.refusals {
-            demand.refused = refusals.total(now);
+        stats.is_contended = stats.blocked() > 0;
+        if let Some(refusals @ Tally { last_at, note, .. }) = recent.refusals {
+            stats.refused = refusals.total(now);
             if entry.holders().next().is_some_and(|oldest| Some(oldest.fence) == note.blocker) {
-                demand.refused_during_hold = note.streak.0;
+                stats.refused_during_hold = note.streak.0;
             }
-            demand.is_contended |= demand.refused_during_hold > 0 || now.since(*last_at) < RECENT_REFUSAL_MS;
+            stats.is_contended |= stats.refused_during_hold > 0 || now.since(*last_at) < RECENT_REFUSAL_MS;
         }
-        if demand.is_contended && entry.lock.is_some_and(is_election) {
-            demand.is_contended = demand.overdue > 0;
+        if stats.is_contended && entry.lock.is_some_and(is_election) {
+            stats.is_contended = stats.overdue > 0;
         }
-        if demand.is_contended {
-            demand.no_progress_ms = self.no_progress_ms(entry, &demand);
+        if stats.is_contended {
+            stats.no_progress_ms = self.no_progress_ms(entry, &stats);
         }
-        demand
+        stats
     }
 
     /// The owner of each hold whose renewal is overdue, and what is left of its lease.
@@ -165,13 +165,19 @@ impl LockScan {
     }
 
     /// `position` counts the entries in the order of their names.
-    pub(super) fn rank(&self, order: Order, entry: &Entry<'_>, demand: &Demand, position: u64) -> Rank {
-        let Demand { waiters, longest_wait_ms, waited_ms, refused, no_progress_ms, .. } = *demand;
+    pub(super) fn rank(
+        &self,
+        order: Order,
+        entry: &Entry<'_>,
+        stats: &ContentionStats,
+        position: u64,
+    ) -> Rank {
+        let ContentionStats { waiters, longest_wait_ms, waited_ms, refused, no_progress_ms, .. } = *stats;
         let if_held = |value: Option<u64>| value.map_or([0; 4], |value| [1, value, 0, 0]);
         match order {
-            Order::Contention if demand.is_contended => {
-                let kept_out = demand.blocked().max(demand.refused_during_hold.min(1));
-                [1 + u64::from(demand.is_stuck()), no_progress_ms, kept_out, refused]
+            Order::Contention if stats.is_contended => {
+                let kept_out = stats.blocked().max(stats.refused_during_hold.min(1));
+                [1 + u64::from(stats.is_stuck()), no_progress_ms, kept_out, refused]
             }
             Order::Contention => [0, 0, refused, waited_ms],
             Order::Name => [!position, 0, 0, 0],
@@ -179,7 +185,7 @@ impl LockScan {
             Order::LongestWait => [longest_wait_ms, waiters, 0, 0],
             Order::Refused => [refused, 0, 0, 0],
             Order::Waited => [waited_ms, 0, 0, 0],
-            Order::Lost => [demand.lost, 0, 0, 0],
+            Order::Lost => [stats.lost, 0, 0, 0],
             Order::Held => if_held(entry.holders().next().map(|oldest| self.now.since(oldest.granted_at))),
             Order::Expiry => {
                 let deadline = |holder| self.span(&holder).map_or(u64::MAX, |span| span.deadline.0);
@@ -189,7 +195,7 @@ impl LockScan {
     }
 
     pub(super) fn row(&self, filter: &Filter, entry: &Entry<'_>) -> LockRow {
-        let (now, demand) = (self.now, self.demand(entry));
+        let (now, stats) = (self.now, self.stats(entry));
         let hold = |holder: Holder<'_>| HoldRow {
             owner: holder.owner.clone(),
             fence: holder.fence,
@@ -197,17 +203,17 @@ impl LockScan {
             lease: self.span(&holder).map(|span| (span.ttl.ms(), span.left_ms(now))),
             session: holder.lease.and_then(|lease| lease.session()),
         };
-        let refusals = entry.past.refusals.filter(|_| demand.refused > 0 || demand.refused_during_hold > 0);
+        let refusals = entry.recent.refusals.filter(|_| stats.refused > 0 || stats.refused_during_hold > 0);
         LockRow {
             name: entry.name.to_owned(),
             holders: entry.holders().count() as u64,
             hold: entry.holders().find(|holder| filter.is_owner(holder.owner)).map(hold),
             is_election: entry.lock.is_some_and(is_election),
-            is_take: entry.take.is_some(),
+            is_redis_lock: entry.redis_lock.is_some(),
             plain_key: self.plain_key(entry),
             permits: entry.lock.and_then(|lock| Some((lock.permits_out(), lock.extras.limit?))),
             delay_ms: entry.lock.and_then(Lock::delayed_until).map(|until| until.since(now)),
-            demand,
+            stats,
             last_refusal: refusals.map(|last| (last.note.owner.clone(), now.since(last.last_at))),
         }
     }

@@ -55,7 +55,7 @@ pub struct Criteria {
     pub is_overdue: bool,
     /// A hold without a TTL.
     pub never_expires: bool,
-    /// See [`crate::Demand::is_stuck`].
+    /// See [`crate::ContentionStats::is_stuck`].
     pub is_stuck: bool,
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::values::host::host_of;
 use crate::views::timeline::RANKED_MAX;
 
-/// The maximum number of distinct hosts in one survey.
+/// The maximum number of distinct hosts in one lock report.
 const HOSTS_MAX: usize = 10_000;
 
 /// The overdue and the expired holds of one host.

@@ -45,7 +45,7 @@ impl LockScan {
             }
             let add = |totals: &mut KeyTotals| {
                 totals.keys += 1;
-                totals.taken += u64::from(entry.take.is_some());
+                totals.taken += u64::from(entry.redis_lock.is_some());
                 totals.never_expiring += u64::from(entry.deadline().is_none());
                 totals.bytes += entry.cost(key);
             };

@@ -2,7 +2,7 @@
 
 use crate::commands::outcome::HolderSummary;
 use crate::keys::draft::{Draft, Source};
-use crate::keys::space::{KeyUsage, TakeView, Takes, left_ms};
+use crate::keys::space::{KeyUsage, RedisLockView, RedisLocks, left_ms};
 use crate::table::LockTable;
 use crate::time::epoch::Epoch;
 use crate::time::units::ClusterTime;
@@ -26,7 +26,7 @@ pub struct PlainKey {
 impl PlainKey {
     pub(super) fn of(entry: &Entry, now: ClusterTime) -> Option<Self> {
         let expires_in_ms = entry.deadline().map(|deadline| left_ms(Some(deadline), now));
-        entry.take.is_none().then_some(Self { expires_in_ms })
+        entry.redis_lock.is_none().then_some(Self { expires_in_ms })
     }
 }
 
@@ -88,31 +88,33 @@ impl LockTable {
     }
 
     /// Copies the takes in constant time.
-    pub fn takes(&self) -> Takes {
-        self.keys.takes()
+    pub fn redis_locks(&self) -> RedisLocks {
+        self.keys.redis_locks()
     }
 
     /// Describes the key that blocks a lock. The fence is 0 if the key was not acquired as a lock.
     pub(crate) fn key_summary(&self, name: &LockName) -> Option<HolderSummary> {
         let entry = self.keys.of_lock(name)?;
-        let (owner, fence) =
-            entry.take.as_ref().map_or((Owner::PLAIN_KEY, Fence(0)), |take| (take.owner.clone(), take.fence));
+        let (owner, fence) = entry
+            .redis_lock
+            .as_ref()
+            .map_or((Owner::PLAIN_KEY, Fence(0)), |redis_lock| (redis_lock.owner.clone(), redis_lock.fence));
         Some(HolderSummary { owner, fence, expires_in_ms: left_ms(entry.deadline(), self.now) })
     }
 }
 
 impl HolderView {
-    pub(crate) fn of_take(take: &TakeView<'_>, now: ClusterTime) -> Self {
+    pub(crate) fn of_redis_lock(redis_lock: &RedisLockView<'_>, now: ClusterTime) -> Self {
         Self {
-            owner: take.owner.clone(),
-            fence: take.fence,
-            ttl: take.ttl,
-            expires_in_ms: take.expires_in_ms(now),
-            held_ms: now.since(take.granted_at),
+            owner: redis_lock.owner.clone(),
+            fence: redis_lock.fence,
+            ttl: redis_lock.ttl,
+            expires_in_ms: redis_lock.expires_in_ms(now),
+            held_ms: now.since(redis_lock.granted_at),
             share: Share::Exclusive,
             slots: Slots::NONE,
             session: None,
-            metadata: take.metadata(),
+            metadata: redis_lock.metadata(),
             max_left_ms: None,
             is_releasing: false,
         }

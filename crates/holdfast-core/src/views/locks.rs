@@ -9,7 +9,7 @@ use crate::locks::lock::Lock;
 use crate::table::LockTable;
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{Fence, SessionId};
-use crate::values::lock_list::Place;
+use crate::values::lock_list::AttemptRef;
 use crate::values::owner::Owner;
 use crate::values::share::Share;
 use crate::values::slots::Slots;
@@ -148,27 +148,30 @@ impl LockTable {
             .filter(|(_, lock)| !lock.is_unused() || lock.is_delayed())
             .map(|(name, _)| name.clone());
         let mut last = after;
-        let takes = self
+        let redis_locks = self
             .keys
-            .takes_from(after.unwrap_or(prefix).max(prefix))
-            .take_while(|take| take.name.starts_with(prefix))
-            .filter(|take| last.replace(take.name) != Some(take.name))
-            .map(|take| take.lock());
-        locks.take(len).chain(takes.take(len)).collect()
+            .redis_locks_from(after.unwrap_or(prefix).max(prefix))
+            .take_while(|redis_lock| redis_lock.name.starts_with(prefix))
+            .filter(|redis_lock| last.replace(redis_lock.name) != Some(redis_lock.name))
+            .map(|redis_lock| redis_lock.lock());
+        locks.take(len).chain(redis_locks.take(len)).collect()
     }
 
     /// The fence of the exclusive holder, if there is one.
     pub fn sole_holder(&self, name: &LockName) -> Option<Fence> {
         match self.locks.get(name).and_then(|lock| lock.holders.first()) {
             Some(hold) => (hold.share == Share::Exclusive).then_some(hold.fence),
-            None => self.keys.takes_named(name).next().map(|take| take.fence),
+            None => self.keys.redis_locks_named(name).next().map(|redis_lock| redis_lock.fence),
         }
     }
 
     /// The highest fence among the lock's holders.
     pub fn highest_of_holders(&self, name: &LockName) -> Option<Fence> {
         let holds = self.locks.get(name).into_iter().flat_map(|lock| lock.holders.iter());
-        holds.map(|hold| hold.fence).chain(self.keys.takes_named(name).map(|take| take.fence)).max()
+        holds
+            .map(|hold| hold.fence)
+            .chain(self.keys.redis_locks_named(name).map(|redis_lock| redis_lock.fence))
+            .max()
     }
 
     /// Whether the lock has both a holder and waiters.
@@ -180,19 +183,19 @@ impl LockTable {
     pub fn counts(&self) -> (u64, u64) {
         let held = self.locks.len() - self.indexes.free_with_waiters.len() - self.indexes.cooling_down.len();
         let waiting = self.indexes.timers.len() - self.indexes.deadlines - self.sessions.live().len();
-        (held as u64 + self.key_usage().takes, waiting as u64)
+        (held as u64 + self.key_usage().redis_locks, waiting as u64)
     }
 
     /// The holder and waiter counts of each lock in use, including absent waiters. Redis locks are listed separately.
     pub fn occupancy(&self) -> impl Iterator<Item = (&str, u64, u64)> {
         let used = self.locks.iter().filter(|(_, lock)| !lock.is_unused());
         used.map(|(name, lock)| (name.as_str(), lock.holders.len() as u64, lock.queue_len() as u64))
-            .chain(self.keys.takes_from("").map(|take| (take.name, 1, 0)))
+            .chain(self.keys.redis_locks_from("").map(|redis_lock| (redis_lock.name, 1, 0)))
     }
 
     /// The hold's remaining lease at the leader's time `now`, and its TTL, in milliseconds. `None` if the attempt does
     /// not hold the lock or uses a session's lease.
-    pub fn lease_left(&self, place: &Place, now: ClusterTime) -> Option<(u64, Ttl)> {
+    pub fn lease_left(&self, place: &AttemptRef, now: ClusterTime) -> Option<(u64, Ttl)> {
         let own = self.hold(place)?.lease.own()?;
         Some((own.deadline.since(now.max(self.now)), own.ttl))
     }
@@ -227,7 +230,11 @@ impl LockTable {
                     is_releasing: hold.is_releasing(),
                 }
             })
-            .chain(self.keys.takes_named(name).map(|take| HolderView::of_take(&take, now)))
+            .chain(
+                self.keys
+                    .redis_locks_named(name)
+                    .map(|redis_lock| HolderView::of_redis_lock(&redis_lock, now)),
+            )
             .collect();
         let delay_ms = lock.delayed_until().map(|until| until.since(now)).filter(|left| *left > 0);
         LockView {

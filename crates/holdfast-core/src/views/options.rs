@@ -27,8 +27,8 @@ pub struct OptionsView {
 impl LockTable {
     /// One entry for each holder in [`LockTable::view`], in the same order.
     pub fn holder_options(&self, name: &LockName) -> Vec<OptionsView> {
-        let takes = self.keys.takes_named(name).map(|take| OptionsView {
-            since_unix_ms: self.wall_clock(take.granted_at),
+        let redis_locks = self.keys.redis_locks_named(name).map(|redis_lock| OptionsView {
+            since_unix_ms: self.wall_clock(redis_lock.granted_at),
             share: Share::Exclusive,
             session: None,
             options: HoldOptions::default(),
@@ -46,7 +46,7 @@ impl LockTable {
                 has_proclaimed: requested != current,
             }
         });
-        views.chain(takes).collect()
+        views.chain(redis_locks).collect()
     }
 
     /// One entry for each waiter in [`LockTable::view`], in the same order.

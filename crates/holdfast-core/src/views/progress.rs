@@ -1,7 +1,7 @@
 //! Detects stuck locks by measuring how long clients have been blocked without any grant.
 
 use crate::values::text::LockName;
-use crate::views::contention::{Demand, RECENT_REFUSAL_MS};
+use crate::views::contention::{ContentionStats, RECENT_REFUSAL_MS};
 use crate::views::filter::{Criteria, Filter, NameRange};
 use crate::views::redis_waiters::WaitMethod;
 use crate::views::scan::{Entry, LockScan};
@@ -18,7 +18,7 @@ const EVENTS_SEARCHED: usize = 256;
 pub struct Progress {
     /// The longest current wait.
     pub longest_wait_ms: u64,
-    /// The longest [`Demand::no_progress_ms`].
+    /// The longest [`ContentionStats::no_progress_ms`].
     pub no_progress_ms: u64,
     /// The holds whose renewal is overdue.
     pub overdue: u64,
@@ -26,7 +26,7 @@ pub struct Progress {
     pub redis_waiters: u64,
 }
 
-impl Demand {
+impl ContentionStats {
     /// The number of waiters, not counting [`Self::once_standby`].
     pub fn blocked(&self) -> u64 {
         self.waiters - self.once_standby
@@ -44,36 +44,36 @@ impl LockScan {
         let mut all = vec![Progress::default(); groups];
         let filter = Filter::new(vec![NameRange::ALL], Criteria::default());
         for entry in self.entries(&filter, None) {
-            let demand = self.demand(&entry);
-            if demand.is_contended {
+            let stats = self.stats(&entry);
+            if stats.is_contended {
                 let group = &mut all[group_of(entry.name)];
-                group.longest_wait_ms = group.longest_wait_ms.max(demand.longest_blocked_ms);
-                group.no_progress_ms = group.no_progress_ms.max(demand.no_progress_ms);
-                group.redis_waiters += entry.past.redis_waiters.len() as u64;
+                group.longest_wait_ms = group.longest_wait_ms.max(stats.longest_blocked_ms);
+                group.no_progress_ms = group.no_progress_ms.max(stats.no_progress_ms);
+                group.redis_waiters += entry.recent.redis_waiters.len() as u64;
             }
-            if demand.overdue > 0 {
-                all[group_of(entry.name)].overdue += demand.overdue;
+            if stats.overdue > 0 {
+                all[group_of(entry.name)].overdue += stats.overdue;
             }
         }
         all
     }
 
     /// The contention for this lock, or `None` if there is no record of it.
-    pub fn demand_of(&self, lock: &LockName) -> Option<Demand> {
+    pub fn contention_stats_of(&self, lock: &LockName) -> Option<ContentionStats> {
         let filter = Filter::new(vec![NameRange::Name(lock.to_string())], Criteria::default());
-        self.entries(&filter, None).next().map(|entry| self.demand(&entry))
+        self.entries(&filter, None).next().map(|entry| self.stats(&entry))
     }
 
     /// How long clients have been trying to acquire the lock since its last grant.
-    pub(super) fn no_progress_ms(&self, entry: &Entry<'_>, demand: &Demand) -> u64 {
-        let wanted_ms = demand.longest_blocked_ms.max(self.refusing_ms(entry, demand));
+    pub(super) fn no_progress_ms(&self, entry: &Entry<'_>, stats: &ContentionStats) -> u64 {
+        let wanted_ms = stats.longest_blocked_ms.max(self.refusing_ms(entry, stats));
         if wanted_ms == 0 {
             return 0;
         }
         if let Some(granted_at) = entry.holders().map(|holder| holder.granted_at).max() {
             return wanted_ms.min(self.now.since(granted_at));
         }
-        let is_polled = entry.past.redis_waiters.iter().any(|waiter| waiter.method == WaitMethod::Polling);
+        let is_polled = entry.recent.redis_waiters.iter().any(|waiter| waiter.method == WaitMethod::Polling);
         if is_polled && entry.lock.is_none() && self.plain_key(entry).is_none() {
             return 0; // The next poll gets it.
         }
@@ -83,8 +83,10 @@ impl LockScan {
     }
 
     /// The time between the first and last refusal during the current hold. It is near 0 if clients only raced once.
-    fn refusing_ms(&self, entry: &Entry<'_>, demand: &Demand) -> u64 {
-        let Some(refusals) = entry.past.refusals.filter(|_| demand.refused_during_hold > 0) else { return 0 };
+    fn refusing_ms(&self, entry: &Entry<'_>, stats: &ContentionStats) -> u64 {
+        let Some(refusals) = entry.recent.refusals.filter(|_| stats.refused_during_hold > 0) else {
+            return 0;
+        };
         let has_permits = entry.lock.is_some_and(|lock| lock.extras.limit.is_some() && !lock.is_full());
         let is_released =
             entry.lock.and_then(|lock| lock.holders.first()).is_some_and(|hold| hold.is_releasing());

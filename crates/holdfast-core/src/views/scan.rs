@@ -9,7 +9,7 @@ use triomphe::Arc;
 use crate::activity::by_lock::Tally;
 use crate::activity::recent::{Activity, Lost, Refused};
 use crate::events::history::EventHistory;
-use crate::keys::space::{Entries, TakeView, Takes};
+use crate::keys::space::{Entries, RedisLockView, RedisLocks};
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::presence::Nodes;
@@ -33,7 +33,7 @@ const FIRST_TTL_WITHIN_MS: u64 = 1_000;
 #[derive(Debug)]
 pub struct LockScan {
     locks: OrdMap<LockName, Arc<Lock>>,
-    takes: Takes,
+    redis_locks: RedisLocks,
     pub(super) keys: Entries,
     redis_waiters: RedisWaiters,
     nodes: Nodes,
@@ -51,13 +51,13 @@ pub(super) struct Entry<'a> {
     pub(super) name: &'a str,
     pub(super) lock: Option<&'a Lock>,
     /// The Redis lock with this name, if any.
-    pub(super) take: Option<TakeView<'a>>,
-    pub(super) past: Past<'a>,
+    pub(super) redis_lock: Option<RedisLockView<'a>>,
+    pub(super) recent: RecentStats<'a>,
 }
 
 /// The recent statistics of one lock, and the Redis clients that are waiting for it.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Past<'a> {
+pub(super) struct RecentStats<'a> {
     pub(super) redis_waiters: &'a [RedisWaiter],
     pub(super) refusals: Option<&'a Tally<Refused>>,
     pub(super) losses: Option<&'a Tally<Lost>>,
@@ -107,10 +107,14 @@ impl Renewal {
     }
 
     /// Most Redis clients never renew, so renewals are only expected from a client that has already renewed.
-    fn of_take(take: &TakeView<'_>) -> Self {
-        let first_deadline = take.granted_at.after(take.ttl.ms() + FIRST_TTL_WITHIN_MS);
-        let is_ttl_exact = take.ttl.ms() < u64::from(Ttl::MAX_MS);
-        if is_ttl_exact && take.deadline > Some(first_deadline) { Self::AfterTwoThirds } else { Self::Never }
+    fn of_redis_lock(redis_lock: &RedisLockView<'_>) -> Self {
+        let first_deadline = redis_lock.granted_at.after(redis_lock.ttl.ms() + FIRST_TTL_WITHIN_MS);
+        let is_ttl_exact = redis_lock.ttl.ms() < u64::from(Ttl::MAX_MS);
+        if is_ttl_exact && redis_lock.deadline > Some(first_deadline) {
+            Self::AfterTwoThirds
+        } else {
+            Self::Never
+        }
     }
 
     /// The renewal is overdue once less than this is left of the lease.
@@ -180,7 +184,7 @@ impl LockTable {
     pub fn scan(&self, now: ClusterTime) -> LockScan {
         LockScan {
             locks: self.locks.clone(),
-            takes: self.takes(),
+            redis_locks: self.redis_locks(),
             keys: self.keys.entries.clone(),
             redis_waiters: RedisWaiters::new(),
             nodes: self.cluster.nodes.clone(),
@@ -196,12 +200,12 @@ impl LockTable {
 impl<'a> Entry<'a> {
     /// The oldest hold first.
     pub(super) fn holders(&self) -> impl Iterator<Item = Holder<'a>> + use<'a> {
-        let take = self.take.map(|take| Holder {
-            owner: take.owner,
-            fence: take.fence,
-            granted_at: take.granted_at,
-            lease: take.deadline.map(|deadline| Lease::Own { ttl: take.ttl, deadline }),
-            renewal: Renewal::of_take(&take),
+        let redis_lock = self.redis_lock.map(|redis_lock| Holder {
+            owner: redis_lock.owner,
+            fence: redis_lock.fence,
+            granted_at: redis_lock.granted_at,
+            lease: redis_lock.deadline.map(|deadline| Lease::Own { ttl: redis_lock.ttl, deadline }),
+            renewal: Renewal::of_redis_lock(&redis_lock),
         });
         let holds = self.lock.into_iter().flat_map(|lock| lock.holders.iter()).map(|hold| Holder {
             owner: &hold.owner,
@@ -210,18 +214,18 @@ impl<'a> Entry<'a> {
             lease: Some(hold.lease),
             renewal: Renewal::of_hold(hold),
         });
-        holds.chain(take)
+        holds.chain(redis_lock)
     }
 
     /// Whether it is held, waited for or delayed.
     pub(super) fn is_in_use(&self) -> bool {
-        self.take.is_some()
-            || !self.past.redis_waiters.is_empty()
+        self.redis_lock.is_some()
+            || !self.recent.redis_waiters.is_empty()
             || self.lock.is_some_and(|lock| !lock.is_unused() || lock.is_delayed())
     }
 
     pub(super) fn never_expires(&self) -> bool {
-        self.take.is_some_and(|take| take.deadline.is_none())
+        self.redis_lock.is_some_and(|redis_lock| redis_lock.deadline.is_none())
     }
 }
 
@@ -248,7 +252,11 @@ impl LockScan {
 
     pub(super) fn is_held(&self, name: &LockName) -> bool {
         self.locks.get(name).is_some_and(|lock| !lock.holders.is_empty())
-            || self.takes.from(name.as_str()).next().is_some_and(|take| take.name == name.as_str())
+            || self
+                .redis_locks
+                .from(name.as_str())
+                .next()
+                .is_some_and(|redis_lock| redis_lock.name == name.as_str())
     }
 
     /// The first `limit` names after `after` of the locks in use that pass the filter.
@@ -278,8 +286,10 @@ impl LockScan {
             let name = || LockName::new(entry.name).expect("a scan has valid names only");
             for hold in holds {
                 found.holds_total += 1;
-                let take = entry.take.and_then(|take| self.keys.get(take.key)?.take.as_ref());
-                found.takers.extend(take.map(|take| take.connection));
+                let redis_lock = entry
+                    .redis_lock
+                    .and_then(|redis_lock| self.keys.get(redis_lock.key)?.redis_lock.as_ref());
+                found.takers.extend(redis_lock.map(|redis_lock| redis_lock.connection));
                 found.highest_fence = found.highest_fence.max(Some(hold.fence));
                 let renewal = self.renewal_state(&hold);
                 found.renewed_total += u64::from(matches!(renewal, RenewalState::Renewed { .. }));
@@ -332,14 +342,14 @@ impl LockScan {
         let has_owner = || {
             let holders = entry.holders().map(|holder| holder.owner);
             let waiters = self.waits(entry).map(|wait| wait.owner);
-            let refused = entry.past.refusals.map(|last| &last.note.owner);
-            let lost = entry.past.losses.map(|last| &last.note.owner);
+            let refused = entry.recent.refusals.map(|last| &last.note.owner);
+            let lost = entry.recent.losses.map(|last| &last.note.owner);
             holders.chain(waiters).chain(refused).chain(lost).any(|owner| filter.finds(owner.as_str()))
         };
         (!criteria.is_waited_for || self.waits(entry).next().is_some())
             && (!criteria.is_overdue || self.overdue(entry).next().is_some())
             && (!criteria.never_expires || entry.never_expires())
-            && (!criteria.is_stuck || self.demand(entry).is_stuck())
+            && (!criteria.is_stuck || self.stats(entry).is_stuck())
             && (criteria.owner.is_none() || entry.holders().any(|holder| filter.is_owner(holder.owner)))
             && (filter.finds(entry.name) || has_owner())
     }
@@ -350,37 +360,37 @@ impl LockScan {
             Some(after) if after >= range.start() => Bound::Excluded(after),
             _ => Bound::Included(range.start()),
         };
-        let mut past = BTreeMap::<&str, Past<'a>>::new();
+        let mut recent = BTreeMap::<&str, RecentStats<'a>>::new();
         for (name, tally) in within(&self.activity.refusals.locks, range, from) {
-            past.entry(name).or_default().refusals = Some(tally);
+            recent.entry(name).or_default().refusals = Some(tally);
         }
         for (name, tally) in within(&self.activity.losses.locks, range, from) {
-            past.entry(name).or_default().losses = Some(tally);
+            recent.entry(name).or_default().losses = Some(tally);
         }
         for (name, tally) in within(&self.activity.waits.locks, range, from) {
-            past.entry(name).or_default().waits = Some(tally);
+            recent.entry(name).or_default().waits = Some(tally);
         }
         let waited_for = self.redis_waiters.range::<str, _>((from, Bound::Unbounded));
         for (name, waiters) in waited_for.take_while(|(name, _)| range.contains(name.as_str())) {
-            past.entry(name.as_str()).or_default().redis_waiters = waiters;
+            recent.entry(name.as_str()).or_default().redis_waiters = waiters;
         }
-        let (mut locks, mut past) =
-            (within(&self.locks, range, from).peekable(), past.into_iter().peekable());
-        let takes = self.takes.from(after.unwrap_or_default().max(range.start()));
-        let takes = takes.skip_while(move |take| Some(take.name) == after);
-        let mut takes = takes.take_while(|take| range.contains(take.name)).peekable();
+        let (mut locks, mut recent) =
+            (within(&self.locks, range, from).peekable(), recent.into_iter().peekable());
+        let redis_locks = self.redis_locks.from(after.unwrap_or_default().max(range.start()));
+        let redis_locks = redis_locks.skip_while(move |redis_lock| Some(redis_lock.name) == after);
+        let mut redis_locks = redis_locks.take_while(|redis_lock| range.contains(redis_lock.name)).peekable();
         std::iter::from_fn(move || {
             let heads = [
                 locks.peek().map(|next| next.0),
-                takes.peek().map(|next| next.name),
-                past.peek().map(|next| next.0),
+                redis_locks.peek().map(|next| next.name),
+                recent.peek().map(|next| next.0),
             ];
             let name = heads.into_iter().flatten().min()?;
             Some(Entry {
                 name,
                 lock: locks.next_if(|next| next.0 == name).map(|next| next.1),
-                take: takes.next_if(|next| next.name == name),
-                past: past.next_if(|next| next.0 == name).map(|next| next.1).unwrap_or_default(),
+                redis_lock: redis_locks.next_if(|next| next.name == name),
+                recent: recent.next_if(|next| next.0 == name).map(|next| next.1).unwrap_or_default(),
             })
         })
     }
@@ -392,7 +402,7 @@ impl LockScan {
             waiting_ms: self.now.since(waiter.waiting.since),
             is_once: waiter.options.as_ref().is_some_and(|options| options.period_ms().is_some()),
         });
-        queued.chain(entry.past.redis_waiters.iter().map(|waiter| Wait {
+        queued.chain(entry.recent.redis_waiters.iter().map(|waiter| Wait {
             owner: &waiter.owner,
             waiting_ms: waiter.waiting_ms,
             is_once: false,

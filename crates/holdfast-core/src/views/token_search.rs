@@ -14,7 +14,7 @@ use crate::locks::tombstone::TOMBSTONE_TTL_MS;
 use crate::table::LockTable;
 use crate::time::units::ClusterTime;
 use crate::values::ids::AttemptKey;
-use crate::values::lock_list::Place;
+use crate::values::lock_list::AttemptRef;
 use crate::values::text::LockName;
 
 /// An immutable copy of the table for a search. It shares its memory with the table.
@@ -29,11 +29,11 @@ pub struct TokenSearch {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TokenPlaces {
     /// The locks that the token holds and has not released.
-    pub holds: Vec<Place>,
+    pub holds: Vec<AttemptRef>,
     /// The locks that the token is waiting for.
-    pub waits: Vec<Place>,
+    pub waits: Vec<AttemptRef>,
     /// The token's most recent locks, if it has no holds or waits, so that a late request or retry can learn how they ended.
-    pub ended: Vec<Place>,
+    pub ended: Vec<AttemptRef>,
 }
 
 impl LockTable {
@@ -55,7 +55,7 @@ impl TokenSearch {
                 None if lock.waiters().any(|waiter| waiter.key == key) => &mut found.waits,
                 None => continue,
             };
-            list.push(Place { lock: name.clone(), key });
+            list.push(AttemptRef { lock: name.clone(), key });
         }
         if !found.holds.is_empty() || !found.waits.is_empty() {
             found.ended.clear();
@@ -66,7 +66,7 @@ impl TokenSearch {
     }
 
     /// The token's most recently ended holds or waits, as long as their tombstones exist.
-    fn last_ended(&self, key_at: impl Fn(&LockName) -> AttemptKey) -> Vec<Place> {
+    fn last_ended(&self, key_at: impl Fn(&LockName) -> AttemptKey) -> Vec<AttemptRef> {
         let mut since = ClusterTime(self.now.0.saturating_sub(TOMBSTONE_TTL_MS));
         let mut ended = BTreeMap::new();
         for event in self.history.kept().iter().rev() {
@@ -78,6 +78,6 @@ impl TokenSearch {
                 ended.insert(event.lock.clone(), event.key);
             }
         }
-        ended.into_iter().map(|(lock, key)| Place { lock, key }).collect()
+        ended.into_iter().map(|(lock, key)| AttemptRef { lock, key }).collect()
     }
 }

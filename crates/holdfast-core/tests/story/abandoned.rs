@@ -1,6 +1,6 @@
 //! A client retries with the token of a grant that it never received.
 
-use holdfast_core::{Answer, Rejection};
+use holdfast_core::{CommandOutput, Rejection};
 
 use crate::action::{ALICE, BOB, CAROL, abandon, acquire, release};
 use crate::many_action::{acquire_many, release_many};
@@ -44,7 +44,7 @@ fn a_release_of_a_missed_grant_is_final() {
 fn an_abandoned_grant_of_many_can_be_acquired_again_until_released() {
     let (mut story, both) = (Story::at_version_2(), acquire_many(BOB, &["a", "b"]));
     for at_ms in [0, 10] {
-        assert!(matches!(story.does_many(at_ms, &both), Ok(Answer::GrantedMany(_))));
+        assert!(matches!(story.does_many(at_ms, &both), Ok(CommandOutput::GrantedMany(_))));
         story.abandons(at_ms, abandon(BOB, "a"));
         assert_eq!(story.holder("b"), None);
     }

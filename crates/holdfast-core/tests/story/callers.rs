@@ -1,8 +1,8 @@
 //! The access policy, callers and their quotas.
 
 use holdfast_core::{
-    AccessText, Answer, Caller, CallerName, Cause, ClusterId, DecodeError, EncodedOp, Holds, Op, Quota,
-    QuotaKind, Rejection, Reseed, Usage,
+    AccessText, Caller, CallerName, Cause, ClusterId, CommandOutput, DecodeError, EncodedOp, Holds, Op,
+    Quota, QuotaKind, Rejection, Reseed, Usage,
 };
 
 use crate::action::{ALICE, BOB, CAROL, DAVE, acquire, hand_over, open_session, release};
@@ -33,7 +33,7 @@ fn billing_at_its_limits() -> Story {
 fn the_access_policy_changes_by_compare_and_set_and_a_retry_succeeds() {
     let mut story = Story::at_version_2();
     for _ in 0..2 {
-        assert_eq!(story.leader_does(0, set_access(0, "one")), Ok(Answer::Done));
+        assert_eq!(story.leader_does(0, set_access(0, "one")), Ok(CommandOutput::Done));
     }
     for stale in [set_access(0, "two"), set_access(2, "one"), set_access(u64::MAX, "one")] {
         assert_eq!(story.leader_does(0, stale), Err(Rejection::RevisionConflict { current: 1 }));

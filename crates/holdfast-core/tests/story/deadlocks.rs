@@ -1,6 +1,6 @@
 //! Waits that would deadlock are rejected.
 
-use holdfast_core::{Answer, Rejection};
+use holdfast_core::{CommandOutput, Rejection};
 
 use crate::action::{ALICE, BOB, CAROL, DAVE, Person, acquire, open_session, release};
 use crate::many_action::acquire_many;
@@ -63,7 +63,7 @@ fn a_cycle_through_a_waiter_for_many_is_found() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     let waits = acquire_many(BOB, &["a", "b"]).wait_ms(WAIT_MS);
-    assert!(matches!(story.does_many(0, &waits), Ok(Answer::Queued { .. })));
+    assert!(matches!(story.does_many(0, &waits), Ok(CommandOutput::Queued { .. })));
     // Bob is first in the queue of `b`, which is free.
     assert_eq!(is_deadlock(&mut story, 1, ALICE, "b"), ["b", "a"]);
 }
@@ -144,7 +144,7 @@ fn an_anonymous_waiter_for_many_can_be_in_a_cycle() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     let waits = acquire_many(Person { name: "anonymous", node: 2 }, &["a", "b"]).wait_ms(WAIT_MS);
-    assert!(matches!(story.does_many(0, &waits), Ok(Answer::Queued { .. })));
+    assert!(matches!(story.does_many(0, &waits), Ok(CommandOutput::Queued { .. })));
     assert_eq!(is_deadlock(&mut story, 1, ALICE, "b"), ["b", "a"]);
 }
 
@@ -205,7 +205,7 @@ fn a_cycle_through_sessions_is_found_until_one_expires() {
     story.grants(0, acquire(BOB, "b").ttl_ms(600_000));
     assert!(matches!(
         story.does_many(0, &acquire_many(BOB, &["free", "c"]).wait_ms(WAIT_MS)),
-        Ok(Answer::Queued { .. })
+        Ok(CommandOutput::Queued { .. })
     ));
     story.queues(0, acquire(CAROL, "a").session(carol).wait_ms(WAIT_MS));
     let wants_b = || acquire(ALICE, "b").session(alice).wait_ms(WAIT_MS);

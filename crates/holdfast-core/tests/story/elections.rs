@@ -1,6 +1,6 @@
 //! Proclamations and hand-overs.
 
-use holdfast_core::{Answer, AttemptState, Cause, EventKind, Rejection};
+use holdfast_core::{AttemptState, Cause, CommandOutput, EventKind, Rejection};
 
 use crate::action::{
     ALICE, Action, BOB, CAROL, DAVE, Person, abandon, acquire, hand_over, proclaim, release, renew, unclaim,
@@ -174,7 +174,7 @@ fn a_new_leader_may_hand_over_immediately() {
 fn in_one_entry_a_hand_over_and_a_resignation_leave_one_leader() {
     let mut story = alice_leads();
     let outcomes = story.do_together(5, &[hand_over(ALICE, "job", "carol"), release(ALICE, "job")]);
-    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(Answer::Released { fence: Some(_) }))));
+    assert!(outcomes.iter().all(|outcome| matches!(outcome, Ok(CommandOutput::Released { fence: Some(_) }))));
     assert_eq!(story.holder("job").as_deref(), Some("carol"));
     let mut story = alice_leads();
     let outcomes = story.do_together(5, &[release(ALICE, "job"), hand_over(ALICE, "job", "carol")]);

@@ -1,7 +1,7 @@
 //! Forced ends of holds and waits.
 
 use holdfast_core::{
-    Answer, AttemptState, Cause, EventKind, Fence, Intervention, LockName, Lookup, Op, Outcome, Owner,
+    AttemptState, Cause, CommandOutput, EventKind, Fence, Intervention, LockName, Lookup, Op, Outcome, Owner,
     Reason, Rejection,
 };
 
@@ -26,7 +26,7 @@ fn a_force_release_ends_the_hold_and_grants_the_next_waiter() {
     let mut story = Story::default();
     let old = story.grants(0, acquire(ALICE, "db")).fence;
     story.queues(10, acquire(BOB, "db").wait_ms(9_000));
-    assert_eq!(force_release(&mut story, 20, "db", old), Ok(Answer::Released { fence: Some(old) }));
+    assert_eq!(force_release(&mut story, 20, "db", old), Ok(CommandOutput::Released { fence: Some(old) }));
     assert_eq!(story.holder("db").as_deref(), Some("bob"));
     assert_eq!(story.refuses(30, renew(ALICE, "db")), Rejection::LeaseForced);
     assert_eq!(story.refuses(30, release(ALICE, "db")), Rejection::LeaseForced);
@@ -52,12 +52,12 @@ fn a_repeated_force_is_a_recognisable_duplicate() {
     let mut story = Story::default();
     let old = story.grants(0, acquire(ALICE, "db")).fence;
     story.queues(10, acquire(BOB, "db").wait_ms(9_000));
-    assert_eq!(force_release(&mut story, 20, "db", old), Ok(Answer::Released { fence: Some(old) }));
-    assert_eq!(force_release(&mut story, 30, "db", old), Ok(Answer::Left { count: 0 }));
+    assert_eq!(force_release(&mut story, 20, "db", old), Ok(CommandOutput::Released { fence: Some(old) }));
+    assert_eq!(force_release(&mut story, 30, "db", old), Ok(CommandOutput::Left { count: 0 }));
     assert_eq!(story.holder("db").as_deref(), Some("bob"));
     story.queues(40, acquire(CAROL, "db").wait_ms(9_000));
-    assert_eq!(force_leave(&mut story, 50, "db", "carol"), Ok(Answer::Left { count: 1 }));
-    assert_eq!(force_leave(&mut story, 60, "db", "carol"), Ok(Answer::Left { count: 0 }));
+    assert_eq!(force_leave(&mut story, 50, "db", "carol"), Ok(CommandOutput::Left { count: 1 }));
+    assert_eq!(force_leave(&mut story, 60, "db", "carol"), Ok(CommandOutput::Left { count: 0 }));
     assert_eq!(force_leave(&mut story, 60, "db", "dave"), Err(Rejection::NoSuchWaiter));
 }
 
@@ -117,10 +117,10 @@ fn force_ending_a_session_fails_if_it_has_attempts_that_the_operator_has_not_see
     story.queues(0, acquire(ALICE, "b").session(id).wait_ms(9_000));
     story.queues(0, acquire(BOB, "a").wait_ms(9_000));
     let end = |last_ticket| Op::ForceEndSession { id, last_ticket, by: by("the host is dead") };
-    assert_eq!(story.leader_does(10, end(Some(seen))), Ok(Answer::Done));
+    assert_eq!(story.leader_does(10, end(Some(seen))), Ok(CommandOutput::Done));
     assert_eq!(story.holder("a").as_deref(), Some("alice"));
 
-    assert_eq!(story.leader_does(20, end(None)), Ok(Answer::SessionEnded { released: 1 }));
+    assert_eq!(story.leader_does(20, end(None)), Ok(CommandOutput::SessionEnded { released: 1 }));
     assert_eq!((story.holder("a").as_deref(), story.queue("b").len()), (Some("bob"), 0));
     let history = story.table.event_history();
     let forced = history.rest_after(0).filter(|event| event.cause() == Some(Cause::Forced));

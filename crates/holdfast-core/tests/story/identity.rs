@@ -1,6 +1,6 @@
 //! The cluster id and the registration of data directories.
 
-use holdfast_core::{Answer, ClusterId, Op, Rejection, StorageId};
+use holdfast_core::{ClusterId, CommandOutput, Op, Rejection, StorageId};
 
 use crate::action::{ALICE, BOB, acquire, release};
 use crate::story::Story;
@@ -14,7 +14,10 @@ fn a_cluster_keeps_the_identity_that_it_was_given_first() {
     let mut story = Story::default();
     assert_eq!(story.table.cluster(), None);
     for id in [7, 8, 7] {
-        assert_eq!(story.leader_does(0, Op::Found { cluster: ClusterId(id) }), Ok(Answer::Done));
+        assert_eq!(
+            story.leader_does(0, Op::InitClusterId { cluster: ClusterId(id) }),
+            Ok(CommandOutput::Done)
+        );
         assert_eq!(story.table.cluster(), Some(ClusterId(7)));
     }
 }
@@ -22,10 +25,10 @@ fn a_cluster_keeps_the_identity_that_it_was_given_first() {
 #[test]
 fn a_node_id_belongs_to_the_first_data_directory_that_registers_it() {
     let mut story = Story::default();
-    assert_eq!(story.leader_does(0, register(4, 11)), Ok(Answer::Done));
-    assert_eq!(story.leader_does(0, register(4, 11)), Ok(Answer::Done));
+    assert_eq!(story.leader_does(0, register(4, 11)), Ok(CommandOutput::Done));
+    assert_eq!(story.leader_does(0, register(4, 11)), Ok(CommandOutput::Done));
     assert_eq!(story.leader_does(0, register(4, 12)), Err(Rejection::ForeignStorage));
-    assert_eq!(story.leader_does(0, register(5, 12)), Ok(Answer::Done));
+    assert_eq!(story.leader_does(0, register(5, 12)), Ok(CommandOutput::Done));
     assert_eq!(story.table.storage_of(4), Some(StorageId(11)));
     assert_eq!(story.table.storage_of(6), None);
 }

@@ -4,7 +4,7 @@ use holdfast_core::keys::{
     Author, CallId, Change, Draft, Effect, Expiry, Found, KEY_BYTES_DEFAULT, Key, Refusal, Transaction,
     TransactionId, Value, Verdict,
 };
-use holdfast_core::{Answer, ClusterTime, LockTable, Op, Owner, SnapshotReader};
+use holdfast_core::{ClusterTime, CommandOutput, LockTable, Op, Owner, SnapshotReader};
 
 use crate::story::Story;
 
@@ -70,7 +70,7 @@ impl Story {
     #[track_caller]
     pub(crate) fn proposes(&mut self, at_ms: u64, transaction: &Transaction) -> bool {
         match self.leader_does(at_ms, Op::Transact(Box::new(transaction.clone()))) {
-            Ok(Answer::Transacted(verdict)) => matches!(verdict, Verdict::Committed { .. }),
+            Ok(CommandOutput::Transacted(verdict)) => matches!(verdict, Verdict::Committed { .. }),
             other => panic!("no verdict: {other:?}"),
         }
     }

@@ -2,8 +2,8 @@
 
 use holdfast_core::keys::{Change, Effect, End, Expiry, Found, Key, Refusal, TimeLeft};
 use holdfast_core::{
-    Answer, Caller, CallerName, Cause, ClusterId, ClusterTime, ClusterVersion, EventKind, Fence, Holds,
-    Intervention, LockName, Op, Owner, Quota, QuotaKind, Reason, Rejection, Reseed,
+    Caller, CallerName, Cause, ClusterId, ClusterTime, ClusterVersion, CommandOutput, EventKind, Fence,
+    Holds, Intervention, LockName, Op, Owner, Quota, QuotaKind, Reason, Rejection, Reseed,
 };
 
 use crate::action::{ALICE, BOB, acquire, force_release, release};
@@ -187,7 +187,7 @@ fn an_operator_force_releases_a_redis_lock_by_its_fence() {
     assert_eq!(story.leader_does(0, force_release("db", Fence(2))), Err(Rejection::NotHolder));
     assert_eq!(
         story.leader_does(0, force_release("db", Fence(1))),
-        Ok(Answer::Released { fence: Some(Fence(1)) })
+        Ok(CommandOutput::Released { fence: Some(Fence(1)) })
     );
     assert!(story.leader_does(0, force_release("db", Fence(1))).unwrap().is_duplicate());
     assert_eq!((causes(&story), story.holder("db").unwrap()), (vec![Cause::Forced], "alice".to_owned()));

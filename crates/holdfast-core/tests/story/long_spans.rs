@@ -1,7 +1,8 @@
 //! The spans of hours and days that the manual promises, in an idle cluster and in a busy one.
 
 use holdfast_core::{
-    Answer, ClusterVersion, Criteria, EVENTS_KEPT, Filter, HOUR_MS, MINUTE_MS, NameRange, Op, Rejection,
+    ClusterVersion, CommandOutput, Criteria, EVENTS_KEPT, Filter, HOUR_MS, MINUTE_MS, NameRange, Op,
+    Rejection,
 };
 
 use crate::action::{ALICE, BOB, CAROL, acquire, force_release, open_session, release, renew, renew_session};
@@ -75,8 +76,8 @@ fn a_session_with_a_ttl_of_a_day_is_told_of_a_forced_hold_for_a_day() {
         story.leader_does(0, force_release("job", fence)).unwrap();
         pass(&mut story, DAY_MS - 1, holds);
         let mut renewal = |at_ms| story.leader_does(at_ms, renew_session(ALICE, session)).unwrap();
-        assert!(matches!(renewal(DAY_MS - 1), Answer::SessionWithForced(..)));
-        assert!(!matches!(renewal(DAY_MS + 1), Answer::SessionWithForced(..)));
+        assert!(matches!(renewal(DAY_MS - 1), CommandOutput::SessionWithForced(..)));
+        assert!(!matches!(renewal(DAY_MS + 1), CommandOutput::SessionWithForced(..)));
     }
 }
 

@@ -1,6 +1,6 @@
 //! Many locks at once: all or none.
 
-use holdfast_core::{Answer, AttemptState, Cause, Fence, ManyGrant, Rejection};
+use holdfast_core::{AttemptState, Cause, CommandOutput, Fence, ManyGrant, Rejection};
 
 use crate::action::{
     ALICE, Action, BOB, CAROL, DAVE, abandon, acquire, force_release, release, renew, set_limit, unclaim,
@@ -13,7 +13,7 @@ const WAIT_MS: u64 = 60_000;
 #[track_caller]
 fn granted(story: &mut Story, at_ms: u64, action: ManyAction) -> ManyGrant {
     match story.does_many(at_ms, &action) {
-        Ok(Answer::GrantedMany(grant)) => grant,
+        Ok(CommandOutput::GrantedMany(grant)) => grant,
         other => panic!("not granted: {other:?}\n{action:?}"),
     }
 }
@@ -21,7 +21,7 @@ fn granted(story: &mut Story, at_ms: u64, action: ManyAction) -> ManyGrant {
 #[track_caller]
 fn queued(story: &mut Story, at_ms: u64, action: ManyAction) {
     let outcome = story.does_many(at_ms, &action);
-    assert!(matches!(outcome, Ok(Answer::Queued { .. })), "not queued: {outcome:?}\n{action:?}");
+    assert!(matches!(outcome, Ok(CommandOutput::Queued { .. })), "not queued: {outcome:?}\n{action:?}");
 }
 
 #[track_caller]
@@ -221,7 +221,8 @@ fn renewal_and_release_act_on_all_locks_or_the_named_ones() {
     assert_eq!(granted(&mut story, 500, renew_many(ALICE)).fences, grant.fences);
     let one = granted(&mut story, 600, renew_many(ALICE).named(&["c"]).ttl_ms(5_000));
     assert_eq!((fences(&one), one.ttl.ms()), (vec![("c", 3)], 5_000));
-    let Ok(Answer::ReleasedMany { fences }) = story.does_many(700, &release_many(ALICE).named(&["b"])) else {
+    let Ok(CommandOutput::ReleasedMany { fences }) = story.does_many(700, &release_many(ALICE).named(&["b"]))
+    else {
         panic!("it is released")
     };
     assert_eq!(fences[0].1, Some(fence(1)));
@@ -247,8 +248,8 @@ fn a_retried_release_succeeds_with_or_without_names() {
     let named = story.does_many(2, &release_many(ALICE).named(&["b", "a"]));
     let fences =
         vec![(grant.fences[1].0.clone(), Some(Fence(2))), (grant.fences[0].0.clone(), Some(Fence(1)))];
-    assert_eq!(named, Ok(Answer::ReleasedMany { fences }));
-    assert_eq!(story.does_many(3, &release_many(ALICE)), Ok(Answer::ReleasedMany { fences: vec![] }));
+    assert_eq!(named, Ok(CommandOutput::ReleasedMany { fences }));
+    assert_eq!(story.does_many(3, &release_many(ALICE)), Ok(CommandOutput::ReleasedMany { fences: vec![] }));
     assert_eq!(parts(refused(&mut story, 4, acquire_many(ALICE, &["a", "b"]))).1, Rejection::LeaseReleased);
     assert_eq!(refused(&mut story, 4, renew_many(ALICE)), Rejection::LeaseReleased);
     assert_eq!(refused(&mut story, 4, release_many(BOB)), Rejection::NotHolder);

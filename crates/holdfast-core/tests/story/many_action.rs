@@ -1,7 +1,8 @@
 //! Builders of commands for several locks.
 
 use holdfast_core::{
-    AcquireMany, AttemptKey, Item, LockList, LockName, Op, Origin, Owner, Permits, Place, Share, Ttl, Wait,
+    AcquireMany, AttemptKey, AttemptRef, Item, LockList, LockName, Op, Origin, Owner, Permits, Share, Ttl,
+    Wait,
 };
 
 use crate::action::{Person, key_of};
@@ -91,9 +92,11 @@ impl ManyAction {
         matches!(self.what, What::Acquire { .. })
     }
 
-    fn places(&self) -> Vec<Place> {
-        let place =
-            |lock: &String| Place { lock: LockName::new(lock).unwrap(), key: key_of(lock, self.who.name) };
+    fn places(&self) -> Vec<AttemptRef> {
+        let place = |lock: &String| AttemptRef {
+            lock: LockName::new(lock).unwrap(),
+            key: key_of(lock, self.who.name),
+        };
         self.locks.iter().map(place).collect()
     }
 

@@ -1,6 +1,6 @@
 //! Once per period: a completed run is not repeated until its period ends.
 
-use holdfast_core::{Answer, Cause, Rejection};
+use holdfast_core::{Cause, CommandOutput, Rejection};
 
 use crate::action::{ALICE, Action, BOB, CAROL, DAVE, Person, acquire, release, unclaim};
 use crate::story::Story;
@@ -23,7 +23,7 @@ fn done_by(story: &mut Story, at_ms: u64, rejection: Rejection) -> (String, u64,
 fn a_completed_run_is_reported_only_within_its_period() {
     let mut story = Story::default();
     let fence = story.grants(1_000, run(ALICE)).fence;
-    let done = Answer::ReleasedWithOptions { fence, effective_in_ms: 0, is_done: true };
+    let done = CommandOutput::ReleasedWithOptions { fence, effective_in_ms: 0, is_done: true };
     assert_eq!(story.does(61_000, &release(ALICE, "nightly").done()), Ok(done.clone()));
     assert_eq!(story.holder("nightly"), None);
     let told = story.refuses(121_000, run(BOB));
@@ -80,8 +80,8 @@ fn a_failed_run_passes_the_lock_to_the_next_waiter() {
 fn a_run_longer_than_its_period_does_not_block_the_next() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "nightly").once_ms(1_000));
-    let answer = story.does(1_000, &release(ALICE, "nightly").done());
-    assert!(matches!(answer, Ok(Answer::Released { fence: Some(_) })), "{answer:?}");
+    let output = story.does(1_000, &release(ALICE, "nightly").done());
+    assert!(matches!(output, Ok(CommandOutput::Released { fence: Some(_) })), "{output:?}");
     story.grants(1_000, acquire(BOB, "nightly").once_ms(1_000));
 }
 
@@ -91,7 +91,7 @@ fn with_a_minimum_hold_a_run_is_done_at_the_release() {
     let fence = story.grants(0, run(ALICE).min_hold_ms(60_000)).fence;
     story.queues(0, run(BOB).wait_ms(600_000));
     story.queues(0, acquire(CAROL, "nightly").wait_ms(600_000));
-    let done = Answer::ReleasedWithOptions { fence, effective_in_ms: 55_000, is_done: true };
+    let done = CommandOutput::ReleasedWithOptions { fence, effective_in_ms: 55_000, is_done: true };
     assert_eq!(story.does(5_000, &release(ALICE, "nightly").done()), Ok(done));
     assert_eq!(story.so_far().wait_ends_of(BOB), [(5_000, Cause::AlreadyDone)]);
     let told = story.refuses(6_000, run(DAVE));
@@ -106,7 +106,7 @@ fn a_second_release_does_not_change_whether_the_run_is_done() {
     story.grants(0, run(ALICE).min_hold_ms(60_000));
     story.does(5_000, &release(ALICE, "nightly")).unwrap();
     let again = story.does(6_000, &release(ALICE, "nightly").done());
-    assert!(matches!(again, Ok(Answer::ReleasedWithOptions { is_done: false, .. })), "{again:?}");
+    assert!(matches!(again, Ok(CommandOutput::ReleasedWithOptions { is_done: false, .. })), "{again:?}");
 }
 
 /// An unclaimed grant returns to the queue, and its run may have been completed in the meantime.

@@ -1,12 +1,12 @@
 //! Hold options: the delay after a loss, and the minimum and maximum hold.
 
-use holdfast_core::{Answer, AttemptState, Cause, Fence, Rejection};
+use holdfast_core::{AttemptState, Cause, CommandOutput, Fence, Rejection};
 
 use crate::action::{ALICE, BOB, CAROL, DAVE, acquire, hand_over, open_session, proclaim, release, renew};
 use crate::story::Story;
 
-fn later(fence: Fence, effective_in_ms: u64) -> Answer {
-    Answer::ReleasedWithOptions { fence, effective_in_ms, is_done: false }
+fn later(fence: Fence, effective_in_ms: u64) -> CommandOutput {
+    CommandOutput::ReleasedWithOptions { fence, effective_in_ms, is_done: false }
 }
 
 #[test]

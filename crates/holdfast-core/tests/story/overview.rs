@@ -2,8 +2,8 @@
 
 use holdfast_core::{
     ClusterTime, ClusterVersion, Criteria, EVENTS_KEPT, Fence, Filter, HOUR_MS, LOCKS_COUNTED_MAX, LockName,
-    LockRow, LockTable, MINUTE_MS, NameRange, Op, Order, Owner, RefusalReport, RenewalState, SnapshotReader,
-    Survey, SurveyPage, SurveyQuery, covers_owner, host_of,
+    LockReport, LockRow, LockTable, MINUTE_MS, NameRange, Op, Order, Owner, RefusalReport, RenewalState,
+    ReportPage, ReportQuery, SnapshotReader, covers_owner, host_of,
 };
 
 use crate::action::{ALICE, BOB, CAROL, acquire, release, renew};
@@ -12,24 +12,24 @@ use crate::story::Story;
 
 const DAY_MS: u64 = 86_400_000;
 
-fn query(prefix: &str, criteria: Criteria) -> SurveyQuery {
-    SurveyQuery {
+fn query(prefix: &str, criteria: Criteria) -> ReportQuery {
+    ReportQuery {
         filter: Filter::new(vec![NameRange::Prefix(prefix.into())], criteria),
         parent: prefix.into(),
         step_ms: MINUTE_MS,
-        page: SurveyPage { order: Order::Contention, is_reversed: false, after: None, limit: 3 },
+        page: ReportPage { order: Order::Contention, is_reversed: false, after: None, limit: 3 },
     }
 }
 
-fn ask(table: &LockTable, query: &SurveyQuery) -> Survey {
-    table.scan(table.now()).survey(query)
+fn ask(table: &LockTable, query: &ReportQuery) -> LockReport {
+    table.scan(table.now()).lock_report(query)
 }
 
-fn survey(story: &Story, prefix: &str) -> Survey {
+fn lock_report(story: &Story, prefix: &str) -> LockReport {
     ask(&story.table, &query(prefix, Criteria::default()))
 }
 
-fn search(story: &Story, text: &str) -> Survey {
+fn search(story: &Story, text: &str) -> LockReport {
     ask(&story.table, &query("", Criteria { search: Some(text.into()), ..Criteria::default() }))
 }
 
@@ -58,10 +58,10 @@ fn every_sort_order_is_applied_to_all_matching_locks_before_paging() {
         story.grants(n, acquire(ALICE, &format!("job/{:03}", n * 37 % 120)).ttl_ms(60_000 - 2 * n));
     }
     let page = |order, is_reversed, after: Option<&str>| {
-        let page = SurveyPage { order, is_reversed, after: after.map(Into::into), limit: 2 };
-        let survey = ask(&story.table, &SurveyQuery { page, ..query("job/", Criteria::default()) });
-        assert_eq!(survey.totals.held, 120);
-        (names(&survey.locks).join(" "), survey.has_more)
+        let page = ReportPage { order, is_reversed, after: after.map(Into::into), limit: 2 };
+        let lock_report = ask(&story.table, &ReportQuery { page, ..query("job/", Criteria::default()) });
+        assert_eq!(lock_report.totals.held, 120);
+        (names(&lock_report.locks).join(" "), lock_report.has_more)
     };
     assert_eq!(page(Order::Held, false, None), ("job/000 job/037".into(), true));
     assert_eq!(page(Order::Held, true, None).0, "job/083 job/046");
@@ -79,18 +79,18 @@ fn healthy_elections_do_not_hide_a_lock_with_one_waiter() {
     }
     story.grants(0, acquire(ALICE, "hung").ttl_ms(DAY_MS));
     story.queues(1_000, acquire(CAROL, "hung").wait_ms(60_000));
-    let calm = survey(&story, "");
+    let calm = lock_report(&story, "");
     assert_eq!(names(&calm.contended), ["hung"]);
     assert_eq!((calm.totals.waiting, calm.totals.standby, calm.totals.contended), (56, 55, 1));
     story.tick(6_000);
-    assert_eq!(survey(&story, "").totals.contended, 56, "the leaders are silent");
+    assert_eq!(lock_report(&story, "").totals.contended, 56, "the leaders are silent");
 }
 
 /// The stuck locks, the waiters on standby, and the two gauges that alerts use: no progress, and the longest wait.
 fn alarms(story: &Story, at: u64) -> [u64; 4] {
     let scan = story.table.scan(ClusterTime(at));
-    let totals = scan.survey(&query("", Criteria::default())).totals;
-    let listed = scan.survey(&query("", Criteria { is_stuck: true, ..Criteria::default() })).locks;
+    let totals = scan.lock_report(&query("", Criteria::default())).totals;
+    let listed = scan.lock_report(&query("", Criteria { is_stuck: true, ..Criteria::default() })).locks;
     assert_eq!(listed.len() as u64, totals.stuck);
     let progress = scan.progress(1, |_| 0)[0];
     [totals.stuck, totals.standby, progress.no_progress_ms, progress.longest_wait_ms]
@@ -101,7 +101,7 @@ fn a_once_waiter_is_on_standby_until_the_run_outlasts_its_period() {
     let mut story = Story::at_version_3();
     story.grants(0, acquire(ALICE, "job").once_ms(30_000).ttl_ms(DAY_MS));
     story.queues(0, acquire(BOB, "job").once_ms(30_000).wait_ms(60_000));
-    assert_eq!(survey(&story, "").totals.contended, 0);
+    assert_eq!(lock_report(&story, "").totals.contended, 0);
     assert_eq!(alarms(&story, 30_000), [0, 1, 0, 0]);
     assert_eq!(alarms(&story, 30_001), [1, 0, 30_001, 30_001]);
 }
@@ -156,7 +156,7 @@ fn waiters_of_a_dead_node_are_not_counted() {
     story.queues(0, acquire(BOB, "a").wait_ms(20_000));
     story.kill(2);
     story.tick(5_000);
-    assert_eq!(survey(&story, "").totals.waiting, 0);
+    assert_eq!(lock_report(&story, "").totals.waiting, 0);
 }
 
 #[test]
@@ -171,9 +171,9 @@ fn each_kind_of_refusal_counts_once_and_already_done_does_not_count() {
     story.grants(200, acquire(ALICE, "daily").once_ms(DAY_MS));
     story.does(200, &release(ALICE, "daily").done()).unwrap();
     story.refuses(200, acquire(BOB, "daily").once_ms(DAY_MS));
-    let survey = survey(&story, "");
-    assert_eq!((names(&survey.contended), survey.totals.refused), (vec!["db"], 4));
-    assert_eq!(survey.contended[0].last_refusal, Some((Owner::new("carol").unwrap(), 0)));
+    let lock_report = lock_report(&story, "");
+    assert_eq!((names(&lock_report.contended), lock_report.totals.refused), (vec!["db"], 4));
+    assert_eq!(lock_report.contended[0].last_refusal, Some((Owner::new("carol").unwrap(), 0)));
 }
 
 #[test]
@@ -182,12 +182,12 @@ fn a_refusal_keeps_a_lock_contended_until_the_hold_that_caused_it_ends() {
     story.grants(0, acquire(ALICE, "nightly").ttl_ms(DAY_MS));
     story.refuses(0, acquire(BOB, "nightly"));
     story.leap(5 * HOUR_MS);
-    let later = survey(&story, "");
-    assert_eq!((later.totals.refused, later.contended[0].demand.refused_during_hold), (0, 1));
+    let later = lock_report(&story, "");
+    assert_eq!((later.totals.refused, later.contended[0].stats.refused_during_hold), (0, 1));
     assert_eq!(later.totals.stuck, 0, "one lost race is no trouble");
     story.releases(5 * HOUR_MS, release(ALICE, "nightly"));
     story.grants(5 * HOUR_MS, acquire(BOB, "nightly"));
-    assert_eq!(survey(&story, "").totals.contended, 0);
+    assert_eq!(lock_report(&story, "").totals.contended, 0);
 }
 
 #[test]
@@ -200,8 +200,8 @@ fn one_waiter_of_a_hung_holder_ranks_above_a_long_queue_that_moves() {
     }
     story.queues(5_000, acquire(BOB, "hung").wait_ms(60_000));
     story.releases(20_000, release(ALICE, "busy"));
-    let survey = survey(&story, "");
-    assert_eq!((names(&survey.contended), survey.totals.stuck), (vec!["hung", "busy"], 1));
+    let lock_report = lock_report(&story, "");
+    assert_eq!((names(&lock_report.contended), lock_report.totals.stuck), (vec!["hung", "busy"], 1));
     let progress = story.table.scan(story.table.now()).progress(1, |_| 0)[0];
     assert_eq!((progress.no_progress_ms, progress.longest_wait_ms), (15_000, 20_000));
 }
@@ -212,10 +212,10 @@ fn a_lock_that_keeps_refusing_acquires_is_stuck_until_the_attempts_stop() {
     story.grants(0, acquire(ALICE, "cron").ttl_ms(DAY_MS));
     for (at, stuck) in [(0, 0), (20_000, 0), (MINUTE_MS, 1)] {
         story.refuses(at, acquire(BOB, "cron"));
-        assert_eq!(survey(&story, "").totals.stuck, stuck, "{at}");
+        assert_eq!(lock_report(&story, "").totals.stuck, stuck, "{at}");
     }
     story.leap(HOUR_MS);
-    assert_eq!(survey(&story, "").totals.stuck, 0);
+    assert_eq!(lock_report(&story, "").totals.stuck, 0);
 }
 
 #[test]
@@ -229,9 +229,9 @@ fn a_dead_host_is_one_row_before_and_after_its_holds_expire() {
     }
     for (at, overdue, lost) in [(6_000, 100, 0), (11_000, 0, 100)] {
         story.tick(at);
-        let survey = survey(&story, "");
-        let rows: Vec<_> = survey.hosts.iter().map(|row| (&*row.host, row.overdue, row.lost)).collect();
-        assert_eq!((rows, survey.totals.overdue), (vec![("web-1", overdue, lost)], overdue));
+        let lock_report = lock_report(&story, "");
+        let rows: Vec<_> = lock_report.hosts.iter().map(|row| (&*row.host, row.overdue, row.lost)).collect();
+        assert_eq!((rows, lock_report.totals.overdue), (vec![("web-1", overdue, lost)], overdue));
     }
 }
 
@@ -274,7 +274,7 @@ fn prefixes_are_counted_one_segment_at_a_time_and_overlapping_ranges_once() {
     }
     story.refuses(0, acquire(BOB, "z/1"));
     let children = |prefix| {
-        let prefixes = survey(&story, prefix).prefixes.into_iter();
+        let prefixes = lock_report(&story, prefix).prefixes.into_iter();
         prefixes.map(|(child, totals)| format!("{child} {}", totals.held)).collect::<Vec<_>>()
     };
     assert_eq!(children(""), ["z/ 1", "a/ 3", "a: 1"]);
@@ -282,7 +282,7 @@ fn prefixes_are_counted_one_segment_at_a_time_and_overlapping_ranges_once() {
     let ranges =
         vec![NameRange::Name("a/1".into()), NameRange::Prefix("a/".into()), NameRange::Name("a".into())];
     let filter = Filter::new(ranges, Criteria::default());
-    assert_eq!(ask(&story.table, &SurveyQuery { filter, ..query("", Criteria::default()) }).totals.held, 4);
+    assert_eq!(ask(&story.table, &ReportQuery { filter, ..query("", Criteria::default()) }).totals.held, 4);
 }
 
 #[test]
@@ -295,11 +295,11 @@ fn counts_and_losses_survive_event_eviction_and_a_snapshot_for_an_hour() {
     story.do_together(70_000, &flood);
     let table = restored(&story.table);
     for prefix in ["", "jobs/"] {
-        let survey = ask(&table, &query(prefix, Criteria::default()));
-        let [.., first, second] = survey.timeline.steps;
+        let lock_report = ask(&table, &query(prefix, Criteria::default()));
+        let [.., first, second] = lock_report.timeline.steps;
         assert_eq!((first.grants, first.losses, second.grants), (2, 1, EVENTS_KEPT as u64));
         assert_eq!((first.waited.longest_ms, first.held.longest_ms), (500, 1_000));
-        assert_eq!((survey.covers_ms, survey.timeline.covers_ms), (HOUR_MS, HOUR_MS));
+        assert_eq!((lock_report.covers_ms, lock_report.timeline.covers_ms), (HOUR_MS, HOUR_MS));
     }
     let found = search(&story, "lost");
     assert_eq!(
@@ -307,7 +307,7 @@ fn counts_and_losses_survive_event_eviction_and_a_snapshot_for_an_hour() {
         (1, "alice", true)
     );
     assert_eq!((found.covers_ms, found.timeline.covers_ms), (HOUR_MS, 0), "its grants come from the events");
-    let later = table.scan(ClusterTime(HOUR_MS + 1_000)).survey(&query("", Criteria::default()));
+    let later = table.scan(ClusterTime(HOUR_MS + 1_000)).lock_report(&query("", Criteria::default()));
     assert_eq!((later.totals.lost, later.losses_total), (0, 0));
 }
 
@@ -320,10 +320,10 @@ fn a_flood_of_refused_names_keeps_the_total_and_the_hung_lock_and_reports_no_cov
     for _repeat in 0..2 {
         story.leader_does(1_000, flood.clone()).unwrap();
     }
-    let survey = survey(&story, "");
-    assert_eq!((survey.totals.refused, survey.covers_ms), (3 * LOCKS_COUNTED_MAX as u64 + 8, 0));
-    assert_eq!(survey.contended[0].name, "hung");
-    assert!(survey.totals.locks <= LOCKS_COUNTED_MAX as u64);
+    let lock_report = lock_report(&story, "");
+    assert_eq!((lock_report.totals.refused, lock_report.covers_ms), (3 * LOCKS_COUNTED_MAX as u64 + 8, 0));
+    assert_eq!(lock_report.contended[0].name, "hung");
+    assert!(lock_report.totals.locks <= LOCKS_COUNTED_MAX as u64);
 }
 
 #[test]
@@ -333,7 +333,7 @@ fn replicas_with_different_counts_report_the_gap_and_agree_from_version_3_on() {
     story.refuses(0, acquire(BOB, "db"));
     let mut restarted = Story::at_version_2();
     restarted.table = restored(&story.table);
-    assert_eq!((survey(&story, "").totals.refused, survey(&restarted, "").covers_ms), (1, 0));
+    assert_eq!((lock_report(&story, "").totals.refused, lock_report(&restarted, "").covers_ms), (1, 0));
     for story in [&mut story, &mut restarted] {
         story.leader_does(1_000, Op::RaiseVersion { to: ClusterVersion::THIRD }).unwrap();
     }

@@ -1,8 +1,8 @@
 //! The prefixes that a cluster owns.
 
 use holdfast_core::{
-    Answer, Cause, ClusterId, FENCES_ABOVE_MAX, Fence, Holds, LockName, Op, Ownership, Prefix, Prefixes,
-    Rejection, Reseed,
+    Cause, ClusterId, CommandOutput, FENCES_ABOVE_MAX, Fence, Holds, LockName, Op, Ownership, Prefix,
+    Prefixes, Rejection, Reseed,
 };
 
 use crate::action::{ALICE, BOB, CAROL, acquire, hand_over, open_session, proclaim, release, renew, unclaim};
@@ -15,7 +15,7 @@ fn own(replaces: u64, prefix: &str, fences_above: u64) -> Op {
 }
 
 fn own_only_eu(story: &mut Story, at_ms: u64) {
-    assert_eq!(story.leader_does(at_ms, own(0, "eu/", 0)), Ok(Answer::Done));
+    assert_eq!(story.leader_does(at_ms, own(0, "eu/", 0)), Ok(CommandOutput::Done));
 }
 
 fn wrong_cluster(lock: &str) -> Rejection {

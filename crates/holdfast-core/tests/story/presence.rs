@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, Cause, Fence, NODE_HEARTBEAT_MS, Op, Origin, Rejection};
+use holdfast_core::{Cause, CommandOutput, Fence, NODE_HEARTBEAT_MS, Op, Origin, Rejection};
 
 use crate::action::{ALICE, BOB, CAROL, DAVE, abandon, acquire, release, renew, unclaim};
 use crate::story::Story;
@@ -97,7 +97,7 @@ fn a_late_heartbeat_from_an_earlier_boot_is_ignored() {
     let mut story = bob_and_carol_wait();
     story.restart(2);
     story.tick(500);
-    assert_eq!(story.leader_does(600, node_heartbeat(2, 1)), Ok(Answer::Done));
+    assert_eq!(story.leader_does(600, node_heartbeat(2, 1)), Ok(CommandOutput::Done));
     assert_eq!(story.queue("db"), ["carol"]);
     // The stale heartbeat does not cancel the heartbeat of the current boot either.
     story.queues(700, acquire(DAVE, "db").wait_ms(9_000).through(2));
@@ -273,7 +273,7 @@ fn bob_does_not_claim() -> (Story, Fence) {
 fn an_unclaimed_grant_goes_to_the_next_present_waiter() {
     let (mut story, fence) = bob_does_not_claim();
     story.kill(2);
-    assert_eq!(story.leader_does(1_300, unclaim("db", fence)), Ok(Answer::Done));
+    assert_eq!(story.leader_does(1_300, unclaim("db", fence)), Ok(CommandOutput::Done));
     assert_eq!(story.so_far().hold_ends_of(BOB), [(1_300, fence, Cause::Unclaimed)]);
     assert_eq!(story.so_far().grant_to(CAROL).at_ms, 1_300);
     assert!(story.so_far().grant_to(CAROL).fence > fence);

@@ -1,6 +1,6 @@
 //! The order of the queue.
 
-use holdfast_core::{Answer, Cause, Fence, Outcome, QUEUE_LEN_MAX, Rejection};
+use holdfast_core::{Cause, CommandOutput, Fence, Outcome, QUEUE_LEN_MAX, Rejection};
 
 use crate::action::{ALICE, Action, BOB, CAROL, DAVE, abandon, acquire, release, renew};
 use crate::story::Story;
@@ -19,7 +19,7 @@ fn release_of_waiter(n: u64) -> Action {
 fn waiters_are_granted_one_at_a_time_with_their_whole_ttl() {
     let mut story = Story::default();
     let outcomes = story.do_together(0, &[0, 1, 2, 3].map(|n| waiter(n).ttl_ms(5_000)));
-    assert!(matches!(outcomes[0], Ok(Answer::Granted(_))));
+    assert!(matches!(outcomes[0], Ok(CommandOutput::Granted(_))));
     let then = story.tick(20_000);
     let times: Vec<_> = then.0.iter().map(|(at_ms, event)| (*at_ms, event.owner.to_string())).collect();
     let hand_overs = [(5_000, "w0", "w1"), (10_000, "w1", "w2"), (15_000, "w2", "w3")];
@@ -211,11 +211,11 @@ fn an_acquire_in_the_entry_of_a_release_does_not_overtake_waiters() {
     story.queues(0, acquire(BOB, "db").wait_ms(10_000));
     let outcomes: Vec<Outcome> =
         story.do_together(1, &[release(ALICE, "db"), acquire(CAROL, "db"), acquire(DAVE, "db").wait_ms(500)]);
-    assert_eq!(outcomes[0], Ok(Answer::Released { fence: Some(Fence(1)) }));
+    assert_eq!(outcomes[0], Ok(CommandOutput::Released { fence: Some(Fence(1)) }));
     assert!(
         matches!(&outcomes[1], Err(Rejection::Held { holder: Some(holder), .. }) if holder.owner.as_str() == "bob")
     );
-    assert_eq!(outcomes[2], Ok(Answer::Queued { place: 1 }));
+    assert_eq!(outcomes[2], Ok(CommandOutput::Queued { place: 1 }));
 }
 
 #[test]
@@ -254,7 +254,9 @@ fn a_full_queue_rejects_new_attempts_and_accepts_retries() {
     let mut story = Story::default();
     story.grants(0, acquire(DAVE, "db"));
     let all: Vec<_> = (0..QUEUE_LEN_MAX as u64).map(waiter).collect();
-    assert!(story.do_together(1, &all).iter().all(|outcome| matches!(outcome, Ok(Answer::Queued { .. }))));
+    assert!(
+        story.do_together(1, &all).iter().all(|outcome| matches!(outcome, Ok(CommandOutput::Queued { .. })))
+    );
     assert_eq!(story.refuses(2, acquire(DAVE, "db").token("late").wait_ms(1)), Rejection::QueueFull);
     assert_eq!(story.queues(2, waiter(77)), 78);
     assert_eq!(story.lock("db").queue.len(), 100);

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, Batch, ClusterId, ClusterTime, FENCES_PER_MS, Fence, FencesUsedUp, Holds, Intervention, JUMP,
-    LockName, LockTable, Op, Origin, Outcome, Owner, Reason, Rejection, Reseed, StorageId,
+    Batch, ClusterId, ClusterTime, CommandOutput, FENCES_PER_MS, Fence, FencesUsedUp, Holds, Intervention,
+    JUMP, LockName, LockTable, Op, Origin, Outcome, Owner, Reason, Rejection, Reseed, StorageId,
 };
 
 use crate::action::{ALICE, Action, BOB, CAROL, acquire, open_session, release, renew, renew_session};
@@ -38,7 +38,7 @@ impl Reseeded {
 
     fn fence_of(&mut self, after_ms: u64, action: &Action) -> u64 {
         match self.does(after_ms, action) {
-            Ok(Answer::Granted(grant)) => grant.fence.0,
+            Ok(CommandOutput::Granted(grant)) => grant.fence.0,
             other => panic!("not granted: {other:?}"),
         }
     }
@@ -51,14 +51,14 @@ fn fences_jump_at_the_restore_and_again_for_the_elapsed_time() {
     let first_after = |unix_ms: u64| {
         let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
         assert_eq!(reseeded.table.reopens_since(), Some(1_000));
-        // The position of `Reopen` in the batch does not matter.
+        // The position of `AdvanceFences` in the batch does not matter.
         let origin = Origin { node: 1, boot: 1, call: 1 };
-        let outcomes =
-            reseeded.apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::Reopen { unix_ms }]);
-        let Ok(Answer::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
+        let outcomes = reseeded
+            .apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::AdvanceFences { unix_ms }]);
+        let Ok(CommandOutput::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
         assert_eq!(reseeded.table.reopens_since(), None);
-        // A second `Reopen` has no effect.
-        reseeded.apply(0, vec![Op::Reopen { unix_ms: unix_ms.saturating_add(10_000) }]);
+        // A second `AdvanceFences` has no effect.
+        reseeded.apply(0, vec![Op::AdvanceFences { unix_ms: unix_ms.saturating_add(10_000) }]);
         assert_eq!(reseeded.table.last_fence(), grant.fence.0);
         grant.fence.0
     };
@@ -79,7 +79,7 @@ fn first_fence_of_a_successor(table: &LockTable, unix_ms: u64) -> (LockTable, u6
     let holds = Holds::Kept;
     let reseed = Reseed { cluster: ClusterId(2), since_unix_ms: unix_ms, last_known_fence: None, holds };
     table.reseed(&reseed).unwrap();
-    table.apply(&Batch { now: table.now(), ops: vec![Op::Reopen { unix_ms: unix_ms + 1_000 }] });
+    table.apply(&Batch { now: table.now(), ops: vec![Op::AdvanceFences { unix_ms: unix_ms + 1_000 }] });
     let fence = table.last_fence() + 1;
     (table, fence)
 }
@@ -118,7 +118,7 @@ fn a_reseed_fails_if_the_fence_counter_has_no_room_for_the_jump() {
     let mut times = 0;
     while table.last_fence() < Fence::MAX.0 - 2 * JUMP {
         table.reseed(&reseed).unwrap();
-        table.apply(&Batch { now: ClusterTime(0), ops: vec![Op::Reopen { unix_ms: u64::MAX }] });
+        table.apply(&Batch { now: ClusterTime(0), ops: vec![Op::AdvanceFences { unix_ms: u64::MAX }] });
         times += 1;
     }
     let digest = table.digest();
@@ -135,7 +135,7 @@ fn restored_holds_and_sessions_keep_tokens_and_restart_their_ttl() {
     story.grants(0, acquire(BOB, "in session").session(session));
     story.tick(4_900);
     let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
-    reseeded.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
+    reseeded.apply(0, vec![Op::AdvanceFences { unix_ms: 2_000 }]);
     reseeded.apply(4_900, Vec::new());
     assert_eq!(reseeded.fence_of(0, &renew(ALICE, "db")), fence.0);
     reseeded.apply(0, vec![renew_session(BOB, session)]).remove(0).unwrap();
@@ -161,7 +161,7 @@ fn restored_waiters_keep_their_places_and_are_absent() {
     reseeded.apply(0, heartbeats);
     let carols = reseeded.fence_of(0, &acquire(CAROL, "db").wait_ms(60_000));
     assert!(carols > JUMP);
-    assert_eq!(reseeded.does(0, &acquire(BOB, "db").wait_ms(60_000)), Ok(Answer::Queued { place: 1 }));
+    assert_eq!(reseeded.does(0, &acquire(BOB, "db").wait_ms(60_000)), Ok(CommandOutput::Queued { place: 1 }));
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn watchers_see_a_gap_and_no_event_number_is_reused() {
     story.grants(0, acquire(ALICE, "db"));
     let (seq, kept) = (story.table.seq(), story.table.event_history());
     let mut reseeded = Reseeded::of(&story, Holds::Kept, None);
-    reseeded.apply(0, vec![Op::Reopen { unix_ms: 2_000 }]);
+    reseeded.apply(0, vec![Op::AdvanceFences { unix_ms: 2_000 }]);
     reseeded.fence_of(0, &acquire(BOB, "new"));
     let history = reseeded.table.event_history();
     for since in [0, seq, seq + 1, seq + 1_000_000] {

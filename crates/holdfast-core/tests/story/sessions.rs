@@ -1,7 +1,8 @@
 //! One keep-alive for many locks.
 
 use holdfast_core::{
-    Answer, AttemptState, Cause, Op, Rejection, SESSION_LEN_MAX, SessionId, SessionRef, TOMBSTONE_TTL_MS,
+    AttemptState, Cause, CommandOutput, Op, Rejection, SESSION_LEN_MAX, SessionId, SessionRef,
+    TOMBSTONE_TTL_MS,
 };
 
 use crate::action::{
@@ -57,7 +58,7 @@ fn ending_a_session_is_atomic_and_idempotent() {
     for at_ms in [500, 501, 40_000] {
         assert_eq!(
             story.leader_does(at_ms, end_session(ALICE, id)),
-            Ok(Answer::SessionEnded { released: 2 })
+            Ok(CommandOutput::SessionEnded { released: 2 })
         );
     }
     assert_eq!(story.so_far().wait_ends_of(ALICE), [(500, Cause::SessionEnded)]);
@@ -265,7 +266,10 @@ fn an_attempt_that_ends_in_any_way_leaves_nothing_in_its_session() {
     ));
     story.tick(100);
     assert_eq!(story.kept_by(id), nothing());
-    assert_eq!(story.leader_does(200, end_session(ALICE, id)), Ok(Answer::SessionEnded { released: 0 }));
+    assert_eq!(
+        story.leader_does(200, end_session(ALICE, id)),
+        Ok(CommandOutput::SessionEnded { released: 0 })
+    );
 }
 
 #[test]
@@ -293,7 +297,7 @@ fn a_full_session_rejects_more_locks_and_releases_all_of_them_when_it_ends() {
     story.releases(1, release(ALICE, "lock 7"));
     story.grants(1, acquire(ALICE, "one more").session(id));
     let released = SESSION_LEN_MAX as u64;
-    assert_eq!(story.leader_does(2, end_session(ALICE, id)), Ok(Answer::SessionEnded { released }));
+    assert_eq!(story.leader_does(2, end_session(ALICE, id)), Ok(CommandOutput::SessionEnded { released }));
     assert_eq!(story.table.counts(), (0, 0));
 }
 

@@ -1,6 +1,6 @@
 //! Sessions combined with elections and with several locks.
 
-use holdfast_core::{Answer, Cause, LockName, Rejection, SessionId};
+use holdfast_core::{Cause, CommandOutput, LockName, Rejection, SessionId};
 
 use crate::action::{
     ALICE, Action, BOB, CAROL, DAVE, Person, acquire, end_session, hand_over, open_session, proclaim,
@@ -53,7 +53,10 @@ fn a_hand_over_removes_the_leadership_from_the_old_leaders_session() {
         assert_eq!(story.releases(at_ms, hand_over(ALICE, "job", "bob")), Some(alice));
     }
     assert_eq!(story.kept_by(id), (jobs(0), jobs(0)));
-    assert_eq!(story.leader_does(600, end_session(ALICE, id)), Ok(Answer::SessionEnded { released: 0 }));
+    assert_eq!(
+        story.leader_does(600, end_session(ALICE, id)),
+        Ok(CommandOutput::SessionEnded { released: 0 })
+    );
     assert_eq!(story.holder("job").as_deref(), Some("bob"));
     assert_eq!(story.releases(700, hand_over(ALICE, "job", "bob")), Some(alice));
     assert_eq!(story.refuses(700, campaign(ALICE).session(id)), Rejection::SessionExpired);
@@ -66,7 +69,7 @@ fn an_ended_session_ends_its_unclaimed_hand_over() {
     story.kill(2);
     let alice = story.releases(100, hand_over(ALICE, "job", "bob"));
     let fence = story.so_far().grant_to(BOB).fence;
-    assert_eq!(story.leader_does(200, end_session(BOB, id)), Ok(Answer::SessionEnded { released: 1 }));
+    assert_eq!(story.leader_does(200, end_session(BOB, id)), Ok(CommandOutput::SessionEnded { released: 1 }));
     assert_eq!(story.holder("job").as_deref(), Some("carol"));
     // The leader had already proposed the unclaim.
     assert_eq!(story.leader_does(201, unclaim("job", fence)), Err(Rejection::NotHolder));
@@ -116,7 +119,7 @@ fn the_end_of_a_session_grants_a_waiter_for_all_its_locks() {
     story.grants(0, acquire(ALICE, "pool").permits(2, 3).session(id));
     story.grants(0, acquire(ALICE, "shared").shared().session(id));
     let waits = acquire_many(BOB, &["shared", "pool", "plain"]).permits_of("pool", 2, 3).wait_ms(WAIT_MS);
-    assert!(matches!(story.does_many(0, &waits), Ok(Answer::Queued { place: 1 })));
+    assert!(matches!(story.does_many(0, &waits), Ok(CommandOutput::Queued { place: 1 })));
     story.queues(0, acquire(CAROL, "plain").wait_ms(WAIT_MS));
     let event_log = story.tick(1_000);
     assert_eq!(event_log.grants(), [("bob", "shared"), ("bob", "pool"), ("bob", "plain")]);
@@ -130,7 +133,7 @@ fn the_end_of_a_session_grants_a_waiter_for_many_behind_it() {
     story.grants(0, acquire(DAVE, "a").shared());
     story.queues(0, acquire(ALICE, "a").session(id).wait_ms(WAIT_MS));
     let waits = acquire_many(BOB, &["b", "a"]).shared().wait_ms(WAIT_MS);
-    assert!(matches!(story.does_many(0, &waits), Ok(Answer::Queued { place: 2 })));
+    assert!(matches!(story.does_many(0, &waits), Ok(CommandOutput::Queued { place: 2 })));
     story.leader_does(500, end_session(ALICE, id)).unwrap();
     assert_eq!(story.holders("a"), ["dave", "bob"]);
     assert_eq!(story.holders("b"), ["bob"]);
@@ -144,7 +147,7 @@ fn a_waiter_for_many_behind_two_sessions_waits_for_both() {
     story.grants(0, acquire(ALICE, "a").session(alice));
     story.grants(0, acquire(CAROL, "b").session(carol));
     let waits = acquire_many(BOB, &["a", "b"]).wait_ms(WAIT_MS);
-    assert!(matches!(story.does_many(0, &waits), Ok(Answer::Queued { .. })));
+    assert!(matches!(story.does_many(0, &waits), Ok(CommandOutput::Queued { .. })));
     story.tick(1_000);
     assert_eq!((story.holder("a"), story.queue("a")), (None, vec!["bob".to_owned()]));
     story.tick(2_000);

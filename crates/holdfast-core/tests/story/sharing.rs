@@ -1,6 +1,6 @@
 //! Readers and writers, and locks that count permits.
 
-use holdfast_core::{Answer, Cause, Rejection};
+use holdfast_core::{Cause, CommandOutput, Rejection};
 
 use crate::action::{ALICE, BOB, CAROL, DAVE, acquire, release, renew, set_limit, unclaim};
 use crate::story::Story;
@@ -119,7 +119,7 @@ fn a_raised_limit_admits_waiters() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "pool").permits(2, 2));
     story.queues(0, acquire(BOB, "pool").permits(1, 2).wait_ms(60_000));
-    assert_eq!(story.leader_does(1, set_limit("pool", 3)), Ok(Answer::Done));
+    assert_eq!(story.leader_does(1, set_limit("pool", 3)), Ok(CommandOutput::Done));
     assert_eq!(story.holders("pool"), ["alice", "bob"]);
     assert_eq!(
         story.refuses(2, acquire(CAROL, "pool").permits(1, 2)),

@@ -1,6 +1,8 @@
 //! Numbered permits.
 
-use holdfast_core::{Answer, ClusterId, ClusterVersion, Holds, LIMIT_MAX, Op, Reseed, Slots, SnapshotReader};
+use holdfast_core::{
+    ClusterId, ClusterVersion, CommandOutput, Holds, LIMIT_MAX, Op, Reseed, Slots, SnapshotReader,
+};
 
 use crate::action::{
     ALICE, BOB, CAROL, DAVE, Person, acquire, end_session, force_release, open_session, release, renew,
@@ -114,7 +116,9 @@ fn each_of_several_locks_has_its_own_slots() {
     let all =
         acquire_many(CAROL, &["db", "gpus", "ports"]).permits_of("gpus", 2, 4).permits_of("ports", 1, 9);
     for action in [all.clone(), all, renew_many(CAROL)] {
-        let Ok(Answer::GrantedMany(grant)) = story.does_many(1, &action) else { panic!("not granted") };
+        let Ok(CommandOutput::GrantedMany(grant)) = story.does_many(1, &action) else {
+            panic!("not granted")
+        };
         let slots: Vec<_> = grant.fences.iter().map(|(_, fence)| list(&grant.slots_of(*fence))).collect();
         assert_eq!(slots, [&[][..], &[0, 2], &[0]]);
     }

@@ -37,7 +37,7 @@ fn read_as<'a>(
 /// A table with every kind of state.
 fn rich() -> Story {
     let mut story = Story::default();
-    story.leader_does(0, Op::Found { cluster: ClusterId(0xfeed) }).unwrap();
+    story.leader_does(0, Op::InitClusterId { cluster: ClusterId(0xfeed) }).unwrap();
     story.leader_does(0, Op::Register { node: 2, storage: StorageId(0xbeef) }).unwrap();
     story.grants(0, acquire(ALICE, "db").ttl_ms(60_000).metadata(r#"{"job":7}"#));
     story.queues(0, acquire(BOB, "db").wait_ms(20_000));

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Answer, AttemptKey, AttemptState, Batch, BatchEncoder, Caller, ClusterTime, ClusterVersion, EncodedOp,
-    Fence, Grant, LockName, LockTable, LockView, NodeId, Op, Origin, Outcome, Rejection, SessionDetail,
-    SessionGrant, SessionId,
+    AttemptKey, AttemptState, Batch, BatchEncoder, Caller, ClusterTime, ClusterVersion, CommandOutput,
+    EncodedOp, Fence, Grant, LockName, LockTable, LockView, NodeId, Op, Origin, Outcome, Rejection,
+    SessionDetail, SessionGrant, SessionId,
 };
 
 use crate::action::Action;
@@ -99,7 +99,7 @@ impl Story {
     #[track_caller]
     pub(crate) fn grants(&mut self, at_ms: u64, action: Action) -> Grant {
         match self.does(at_ms, &action) {
-            Ok(Answer::Granted(grant)) => grant,
+            Ok(CommandOutput::Granted(grant)) => grant,
             other => panic!("not granted: {other:?}\n{action:?}"),
         }
     }
@@ -114,7 +114,7 @@ impl Story {
     #[track_caller]
     pub(crate) fn queues(&mut self, at_ms: u64, action: Action) -> u64 {
         match self.does(at_ms, &action) {
-            Ok(Answer::Queued { place }) => place,
+            Ok(CommandOutput::Queued { place }) => place,
             other => panic!("not queued: {other:?}\n{action:?}"),
         }
     }
@@ -123,7 +123,7 @@ impl Story {
     #[track_caller]
     pub(crate) fn releases(&mut self, at_ms: u64, action: Action) -> Option<Fence> {
         match self.does(at_ms, &action) {
-            Ok(Answer::Released { fence }) => fence,
+            Ok(CommandOutput::Released { fence }) => fence,
             other => panic!("not released: {other:?}\n{action:?}"),
         }
     }
@@ -132,7 +132,7 @@ impl Story {
     #[track_caller]
     pub(crate) fn keeps(&mut self, at_ms: u64, op: Op) -> SessionGrant {
         match self.leader_does(at_ms, op) {
-            Ok(Answer::Session(session)) => session,
+            Ok(CommandOutput::Session(session)) => session,
             other => panic!("no session: {other:?}"),
         }
     }
@@ -160,7 +160,7 @@ impl Story {
 
     /// A client disconnects.
     pub(crate) fn abandons(&mut self, at_ms: u64, action: Action) {
-        assert_eq!(self.does(at_ms, &action), Ok(Answer::Done));
+        assert_eq!(self.does(at_ms, &action), Ok(CommandOutput::Done));
     }
 
     /// Advances time and returns the events on the way.

@@ -3,7 +3,7 @@
 use holdfast_core::keys::{Change, Effect, Expiry, Found, KEY_BYTES_DEFAULT, Step, Verdict};
 use holdfast_core::upstream::{Fingerprint, Phase, Server, Transition, UpstreamChange};
 use holdfast_core::{
-    Answer, ClusterId, ClusterVersion, Holds, Intervention, LockTable, Op, Owner, Reason, Reseed,
+    ClusterId, ClusterVersion, CommandOutput, Holds, Intervention, LockTable, Op, Owner, Reason, Reseed,
 };
 
 use crate::key_client::{key, restored, set, string, take, write};
@@ -21,7 +21,7 @@ fn import(name: &str) -> Transition {
 impl Story {
     fn is_committed(&mut self, replaces: u64, id: u64, transition: Transition) -> bool {
         let op = Op::ChangeUpstream(Box::new(UpstreamChange { replaces, id, transition }));
-        matches!(self.leader_does(0, op), Ok(Answer::Transacted(Verdict::Committed { .. })))
+        matches!(self.leader_does(0, op), Ok(CommandOutput::Transacted(Verdict::Committed { .. })))
     }
 
     fn moves(&mut self, transition: Transition) -> bool {
@@ -45,7 +45,7 @@ impl Story {
             holds: Holds::Kept,
         };
         self.table.reseed(&reseed).unwrap();
-        self.leader_does(0, Op::Reopen { unix_ms: 0 }).unwrap();
+        self.leader_does(0, Op::AdvanceFences { unix_ms: 0 }).unwrap();
     }
 
     /// Each key is a lock with a TTL of a second.
@@ -103,7 +103,7 @@ fn an_imported_lock_key_becomes_a_redis_lock() {
     assert!(story.moves(import("db")));
     assert!(story.moves(Transition::TakeOver));
     assert_eq!(story.found("db"), string("token"));
-    assert_eq!(story.table.key_usage().takes, 1);
+    assert_eq!(story.table.key_usage().redis_locks, 1);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The cluster version.
 
-use holdfast_core::{Answer, ClusterVersion, FORCED_REPORTED_MAX, LockName, Op};
+use holdfast_core::{ClusterVersion, CommandOutput, FORCED_REPORTED_MAX, LockName, Op};
 
 use crate::action::{ALICE, BOB, acquire, force_release, open_session, release, renew_session};
 use crate::story::Story;
@@ -18,7 +18,7 @@ fn a_new_cluster_starts_at_version_1() {
 fn the_cluster_version_never_goes_back() {
     let mut story = Story::default();
     for (to, version) in [(1, 1), (2, 2), (2, 2), (1, 2), (0, 2), (4, 4), (3, 4)] {
-        assert_eq!(story.leader_does(0, raise(to)), Ok(Answer::Done));
+        assert_eq!(story.leader_does(0, raise(to)), Ok(CommandOutput::Done));
         assert_eq!(story.table.version(), ClusterVersion(version), "after {to}");
     }
 }
@@ -44,7 +44,8 @@ fn a_session_renewal_reports_recent_forced_holds_from_version_2_on() {
     for op in [force_release("a", a), raise(2), force_release("b", b)] {
         story.leader_does(0, op).unwrap();
     }
-    let report = Ok(Answer::SessionWithForced(session.clone(), vec![(LockName::new("b").unwrap(), b)]));
+    let report =
+        Ok(CommandOutput::SessionWithForced(session.clone(), vec![(LockName::new("b").unwrap(), b)]));
     for at_ms in [50_000, 75_000] {
         assert_eq!(story.leader_does(at_ms, renew_session(ALICE, session.id)), report);
     }
@@ -59,7 +60,8 @@ fn a_session_reports_a_bounded_number_of_forced_holds() {
         let fence = story.grants(0, acquire(ALICE, &lock).session(id)).fence;
         story.leader_does(0, force_release(&lock, fence)).unwrap();
     }
-    let Ok(Answer::SessionWithForced(_, forced)) = story.leader_does(0, renew_session(ALICE, id)) else {
+    let Ok(CommandOutput::SessionWithForced(_, forced)) = story.leader_does(0, renew_session(ALICE, id))
+    else {
         panic!("nothing is reported")
     };
     assert_eq!((forced.len(), forced[0].0.as_str()), (FORCED_REPORTED_MAX, "1"));

@@ -8,7 +8,7 @@ use crate::attempt::Attempt;
 use crate::history::{History, Operation};
 use crate::holds::{Lock, fences_known};
 use crate::lease::Clock;
-use crate::outcome::{Answer, Outcome};
+use crate::outcome::{Outcome, Success};
 use crate::request::Request;
 use crate::verdict::{Check, Violation};
 
@@ -36,7 +36,10 @@ pub(super) fn check(history: &History) -> Vec<Violation> {
 }
 
 fn is_own_grant(operation: &Operation) -> bool {
-    matches!(operation.outcome, Outcome::Ok(Answer::Granted { .. } | Answer::Released { .. } | Answer::Done))
+    matches!(
+        operation.outcome,
+        Outcome::Ok(Success::Granted { .. } | Success::Released { .. } | Success::Done)
+    )
 }
 
 /// The part that needs a clock: while its tombstone lasts, an attempt has one fence and one end.
@@ -64,7 +67,7 @@ pub(super) fn check_times(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
 }
 
 fn inconsistent_releases<'a>(attempt: &Attempt<'a>) -> impl Iterator<Item = &'a Operation> {
-    let forgets = |call: &&Operation| call.outcome == Outcome::Ok(Answer::Released { fence: None });
+    let forgets = |call: &&Operation| call.outcome == Outcome::Ok(Success::Released { fence: None });
     attempt.releases().iter().copied().filter(forgets)
 }
 

@@ -14,7 +14,7 @@ use crate::conditions::HealthyTimes;
 use crate::history::{History, Operation};
 use crate::holds::{Hold, Lock, fences_known};
 use crate::lease::{Clock, ms};
-use crate::outcome::{Answer, Code, Outcome};
+use crate::outcome::{Code, Outcome, Success};
 use crate::request::Request;
 use crate::verdict::{Check, Violation};
 
@@ -53,7 +53,7 @@ pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Vio
 
 pub(super) fn queue_seen(read: &Operation) -> &[std::sync::Arc<str>] {
     match &read.outcome {
-        Outcome::Ok(Answer::Seen { queue, .. }) => queue,
+        Outcome::Ok(Success::Seen { queue, .. }) => queue,
         _ => &[],
     }
 }
@@ -140,7 +140,7 @@ fn waiter<'a>(attempt: &Attempt<'a>, clock: Clock) -> Option<Waiter<'a>> {
 
 fn queued_until(call: &Operation, clock: Clock) -> Option<QueuedUntil> {
     match (&call.outcome, &call.request) {
-        (Outcome::Ok(Answer::Granted { fence, .. }), _) => Some(QueuedUntil::Granted(*fence)),
+        (Outcome::Ok(Success::Granted { fence, .. }), _) => Some(QueuedUntil::Granted(*fence)),
         (Outcome::Refused(refusal), Request::Acquire { wait_ms, .. })
             if refusal.code == Code::WaitTimeout =>
         {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use crate::history::Operation;
 use crate::holds::{Hold, Lock};
 use crate::lease::ms;
-use crate::outcome::{Answer, Outcome};
+use crate::outcome::{Outcome, Success};
 use crate::verdict::{Check, Violation};
 
 pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
@@ -16,7 +16,7 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     let mut known: BTreeMap<u64, (&[u32], &Operation)> = BTreeMap::new();
     for operation in &lock.operations {
         let seen = slots_seen(operation);
-        violations.extend(shared_in_one_answer(&seen, operation));
+        violations.extend(shared_in_one_response(&seen, operation));
         for (fence, slots) in seen {
             let (first, by) = *known.entry(fence).or_insert((slots, operation));
             if first != slots {
@@ -53,8 +53,8 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
 /// The fences whose slots an answer shows.
 fn slots_seen(operation: &Operation) -> Vec<(u64, &[u32])> {
     let mut seen: Vec<(u64, &[u32])> = match &operation.outcome {
-        Outcome::Ok(Answer::Granted { fence, slots, .. }) => vec![(*fence, slots)],
-        Outcome::Ok(Answer::Seen { holders, .. }) => {
+        Outcome::Ok(Success::Granted { fence, slots, .. }) => vec![(*fence, slots)],
+        Outcome::Ok(Success::Seen { holders, .. }) => {
             holders.iter().map(|holder| (holder.fence, &holder.slots[..])).collect()
         }
         Outcome::Ok(_) | Outcome::Refused(_) | Outcome::Unknown { .. } => Vec::new(),
@@ -63,7 +63,7 @@ fn slots_seen(operation: &Operation) -> Vec<(u64, &[u32])> {
     seen
 }
 
-fn shared_in_one_answer(seen: &[(u64, &[u32])], by: &Operation) -> Option<Violation> {
+fn shared_in_one_response(seen: &[(u64, &[u32])], by: &Operation) -> Option<Violation> {
     let mut users = HashMap::new();
     let mut all = seen.iter().flat_map(|(fence, slots)| slots.iter().map(move |slot| (*fence, *slot)));
     let what = all.find_map(|(fence, slot)| {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::checks::check;
 use crate::format::{Complete, Entry, Header, Invoke, Mark};
 use crate::history::History;
-use crate::outcome::{Answer, Holder, Outcome, Refusal};
+use crate::outcome::{Holder, Outcome, Refusal, Success};
 use crate::request::Request;
 use crate::share::{Mode, Share};
 use crate::verdict::{Check, Verdict};
@@ -245,7 +245,7 @@ impl PendingCall<'_> {
             _ => None,
         });
         let (fence, ttl_ms) = grant.with_ttl(asked.unwrap_or(1_000));
-        self.answers(Outcome::Ok(Answer::Granted {
+        self.responses(Outcome::Ok(Success::Granted {
             fence,
             ttl_ms,
             expires_in_ms: ttl_ms,
@@ -254,25 +254,25 @@ impl PendingCall<'_> {
     }
 
     pub(crate) fn released(self, fence: u64) {
-        self.answers(Outcome::Ok(Answer::Released { fence: Some(fence) }));
+        self.responses(Outcome::Ok(Success::Released { fence: Some(fence) }));
     }
 
     pub(crate) fn forced(self, fence: u64) {
-        self.answers(Outcome::Ok(Answer::Forced { fence }));
+        self.responses(Outcome::Ok(Success::Forced { fence }));
     }
 
     pub(crate) fn done(self) {
-        self.answers(Outcome::Ok(Answer::Done));
+        self.responses(Outcome::Ok(Success::Done));
     }
 
     pub(crate) fn left(self) {
-        self.answers(Outcome::Ok(Answer::Released { fence: None }));
+        self.responses(Outcome::Ok(Success::Released { fence: None }));
     }
 
     pub(crate) fn sees(self, holders: &[(&str, u64)], queue: &[&str]) {
         let holders = holders.iter().map(|(owner, fence)| holder(owner, *fence)).collect();
         let queue = queue.iter().map(|owner| (*owner).into()).collect();
-        self.answers(Outcome::Ok(Answer::Seen { holders, queue }));
+        self.responses(Outcome::Ok(Success::Seen { holders, queue }));
     }
 
     pub(crate) fn sees_shares(self, holders: &[(&str, u64, Share)]) {
@@ -286,7 +286,7 @@ impl PendingCall<'_> {
             ..holder(owner, *fence)
         });
         let queue = queue.iter().map(|owner| (*owner).into()).collect();
-        self.answers(Outcome::Ok(Answer::Seen { holders: holders.collect(), queue }));
+        self.responses(Outcome::Ok(Success::Seen { holders: holders.collect(), queue }));
     }
 
     pub(crate) fn sees_slots(self, holders: &[(u64, &[u32])]) {
@@ -295,28 +295,28 @@ impl PendingCall<'_> {
             slots: slots.to_vec(),
             ..holder("worker", *fence)
         });
-        self.answers(Outcome::Ok(Answer::Seen { holders: holders.collect(), queue: vec![] }));
+        self.responses(Outcome::Ok(Success::Seen { holders: holders.collect(), queue: vec![] }));
     }
 
     pub(crate) fn limited(self, limit: u32) {
-        self.answers(Outcome::Ok(Answer::Limited { limit }));
+        self.responses(Outcome::Ok(Success::Limited { limit }));
     }
 
     pub(crate) fn held_by(self, owner: &str, fence: u64) {
         let refusal = Refusal { holder: Some(holder(owner, fence)), ..crate::outcome::Code::Held.into() };
-        self.answers(Outcome::Refused(refusal));
+        self.responses(Outcome::Refused(refusal));
     }
 
     pub(crate) fn refused(self, code: &str) {
         let code: crate::outcome::Code = serde_json::from_value(code.into()).unwrap();
-        self.answers(Outcome::Refused(code.into()));
+        self.responses(Outcome::Refused(code.into()));
     }
 
     pub(crate) fn unknown(self) {
-        self.answers(Outcome::Unknown { why: String::new() });
+        self.responses(Outcome::Unknown { why: String::new() });
     }
 
-    fn answers(self, outcome: Outcome) {
+    fn responses(self, outcome: Outcome) {
         let (id, at_ns) = (self.story.next_id - 1, ns(self.completed_ms));
         self.story.entries.push(Entry::Complete(Complete { id, at_ns, outcome }));
     }

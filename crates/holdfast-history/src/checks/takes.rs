@@ -9,7 +9,7 @@ use crate::attempt::{Attempt, may_force};
 use crate::history::Operation;
 use crate::holds::Lock;
 use crate::lease::{Clock, ms};
-use crate::outcome::{Answer, Outcome};
+use crate::outcome::{Outcome, Success};
 use crate::request::Request;
 use crate::verdict::{Check, Violation};
 
@@ -135,7 +135,7 @@ fn losses(lock: &Lock<'_>, leases: &[Lease<'_>]) -> Vec<Violation> {
 /// Whether a response shows that this attempt does not hold its Redis lock.
 fn denies(call: &Operation, attempt: &str, owner: &str) -> bool {
     match (&call.request, &call.outcome) {
-        (_, Outcome::Ok(Answer::Seen { holders, .. })) => {
+        (_, Outcome::Ok(Success::Seen { holders, .. })) => {
             holders.iter().all(|holder| *holder.owner != *owner)
         }
         (

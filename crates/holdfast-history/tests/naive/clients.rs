@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
 use holdfast_history::format::{Complete, Entry, Invoke, Mark};
-use holdfast_history::{Answer, Mode, Outcome, Request};
+use holdfast_history::{Mode, Outcome, Request, Success};
 
 use crate::naive::rng::Rng;
 use crate::naive::service::{Bug, MS, Service};
@@ -26,7 +26,7 @@ pub(crate) struct Plan {
 enum Event {
     Step(usize),
     Arrive(u64),
-    Answer(u64, usize),
+    Success(u64, usize),
     GiveUp(u64, usize),
     HangUp(u64),
     Due,
@@ -127,12 +127,12 @@ impl Run {
         match event {
             Event::Step(client) => self.step(client),
             Event::Arrive(call) => self.arrive(call),
-            Event::Answer(call, client) => self.answered(call, client),
+            Event::Success(call, client) => self.responded(call, client),
             Event::GiveUp(call, client) => self.give_up(call, client),
             Event::HangUp(call) => self.service.hang_up(call, self.now),
             Event::Due => self.service.advance(self.now),
         }
-        self.send_answers();
+        self.send_responses();
     }
 
     fn step(&mut self, client: usize) {
@@ -163,20 +163,20 @@ impl Run {
 
     fn arrive(&mut self, call: u64) {
         let Some((_, request)) = self.requests.get(&call).cloned() else { return };
-        if let Some(outcome) = self.service.answer(call, &request, self.now) {
-            self.service.answers.push((call, outcome));
+        if let Some(outcome) = self.service.respond(call, &request, self.now) {
+            self.service.responses.push((call, outcome));
         }
     }
 
     /// Sends the service's answers, and schedules its next deadline.
-    fn send_answers(&mut self) {
-        for (call, outcome) in std::mem::take(&mut self.service.answers) {
+    fn send_responses(&mut self) {
+        for (call, outcome) in std::mem::take(&mut self.service.responses) {
             let Some((client, _)) = self.requests.get(&call) else { continue };
             let client = *client;
             self.outcomes.insert(call, outcome);
             if !self.rng.one_in(50) {
                 let way = 50_000 + self.rng.below(5 * MS);
-                self.schedule(way, Event::Answer(call, client));
+                self.schedule(way, Event::Success(call, client));
             }
         }
         if let Some(due) = self.service.next_due() {
@@ -187,7 +187,7 @@ impl Run {
         }
     }
 
-    fn answered(&mut self, call: u64, client: usize) {
+    fn responded(&mut self, call: u64, client: usize) {
         let Some(outcome) = self.outcomes.remove(&call) else { return };
         if self.clients[client].waits_for == Some(call) {
             self.complete(call, client, outcome);
@@ -210,7 +210,7 @@ impl Run {
         if let (Request::Limit { lock, limit }, Outcome::Ok(_)) = (&request, &outcome) {
             self.limits.insert(lock.clone(), *limit);
         }
-        if let Outcome::Ok(Answer::Granted { fence, .. }) = &outcome {
+        if let Outcome::Ok(Success::Granted { fence, .. }) = &outcome {
             self.fences.insert(request.lock().clone(), *fence);
         }
         self.learn(client, &request, &outcome);
@@ -227,7 +227,7 @@ impl Run {
         let Some(current) = self.clients[client].current.as_mut() else { return };
         let keeps = match (request, outcome) {
             (Request::Read { .. } | Request::Limit { .. } | Request::Force { .. }, _) => true,
-            (Request::Release { .. }, Outcome::Ok(Answer::Released { .. })) => is_repeated,
+            (Request::Release { .. }, Outcome::Ok(Success::Released { .. })) => is_repeated,
             (_, Outcome::Ok(_)) => {
                 current.holds = true;
                 !is_forgotten

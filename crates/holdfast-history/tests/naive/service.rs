@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_history::{Answer, Code, Holder, Mode, Outcome, Refusal, Request};
+use holdfast_history::{Code, Holder, Mode, Outcome, Refusal, Request, Success};
 
 pub(crate) const MS: u64 = 1_000_000;
 const MEMORY: u64 = 75_000 * MS;
@@ -110,14 +110,14 @@ pub(crate) struct Service {
     locks: BTreeMap<String, Lock>,
     endings: BTreeMap<(String, String), Tombstone>,
     /// The outcomes of waiting requests that are ready to be sent.
-    pub(crate) answers: Vec<(u64, Outcome)>,
+    pub(crate) responses: Vec<(u64, Outcome)>,
     before: BTreeMap<String, Lock>,
 }
 
 impl Service {
     pub(crate) fn new(bug: Bug) -> Self {
         let (locks, endings) = (BTreeMap::new(), BTreeMap::new());
-        Self { bug, fence: 0, locks, endings, answers: Vec::new(), before: BTreeMap::new() }
+        Self { bug, fence: 0, locks, endings, responses: Vec::new(), before: BTreeMap::new() }
     }
 
     /// The next deadline, unless a request changes it.
@@ -139,7 +139,7 @@ impl Service {
             let (gone, queue) = lock.queue.drain(..).partition(|waiter| waiter.deadline <= now);
             lock.queue = queue;
             let gone: VecDeque<Waiter> = gone;
-            self.answers.extend(gone.iter().map(|waiter| (waiter.call, refused(Code::WaitTimeout))));
+            self.responses.extend(gone.iter().map(|waiter| (waiter.call, refused(Code::WaitTimeout))));
             for hold in over {
                 self.end(&name, &hold, Code::LeaseExpired, now);
             }
@@ -158,7 +158,7 @@ impl Service {
         while let Some(waiter) = self.take_next(name) {
             let call = waiter.call;
             let granted = self.grant(name, waiter, now);
-            self.answers.push((call, granted));
+            self.responses.push((call, granted));
         }
         let lock = self.locks.entry(name.into()).or_default();
         if lock.is_unused() {
@@ -195,7 +195,7 @@ impl Service {
     }
 
     /// Handles a request. Returns `None` if the request is queued.
-    pub(crate) fn answer(&mut self, call: u64, request: &Request, now: u64) -> Option<Outcome> {
+    pub(crate) fn respond(&mut self, call: u64, request: &Request, now: u64) -> Option<Outcome> {
         self.advance(now);
         let name = request.lock().to_string();
         if self.bug == Bug::ForgetsHolds && call.is_multiple_of(50) {
@@ -250,7 +250,7 @@ impl Service {
         }
         if let Some(place) = lock.queue.iter_mut().find(|other| other.attempt == waiter.attempt) {
             let former = std::mem::replace(place, waiter);
-            self.answers.push((former.call, Outcome::Unknown { why: "called again".into() }));
+            self.responses.push((former.call, Outcome::Unknown { why: "called again".into() }));
             self.locks.insert(name.into(), lock);
             return None;
         }
@@ -290,9 +290,9 @@ impl Service {
         let (gone, queue) = lock.queue.drain(..).partition(is_too_large);
         lock.queue = queue;
         let gone: VecDeque<Waiter> = gone;
-        self.answers.extend(gone.iter().map(|waiter| (waiter.call, refused(Code::LimitConflict))));
+        self.responses.extend(gone.iter().map(|waiter| (waiter.call, refused(Code::LimitConflict))));
         self.serve_next(name, now);
-        Outcome::Ok(Answer::Limited { limit })
+        Outcome::Ok(Success::Limited { limit })
     }
 
     fn renew(&mut self, name: &str, attempt: &str, ttl_ms: Option<u64>, now: u64) -> Outcome {
@@ -333,7 +333,7 @@ impl Service {
         let key = (name.to_owned(), attempt.to_owned());
         if let Some(at) = lock.queue.iter().position(|waiter| waiter.attempt == attempt) {
             let waiter = lock.queue.remove(at).expect("it is there");
-            self.answers.push((waiter.call, refused(Code::LeaseReleased)));
+            self.responses.push((waiter.call, refused(Code::LeaseReleased)));
             self.endings.insert(key, Tombstone { code: Code::LeaseReleased, fence: None, at: now });
             self.serve_next(name, now);
             return released(None);
@@ -353,7 +353,7 @@ impl Service {
         };
         let hold = lock.holds.remove(at);
         self.end(name, &hold, Code::LeaseForced, now);
-        Outcome::Ok(Answer::Forced { fence })
+        Outcome::Ok(Success::Forced { fence })
     }
 
     fn read(&mut self, name: &str, call: u64) -> Outcome {
@@ -362,7 +362,7 @@ impl Service {
         let lock = lock.cloned().unwrap_or_default();
         let holders = lock.holds.iter().map(holder_seen).collect();
         let queue = lock.queue.iter().map(|waiter| waiter.owner.as_str().into()).collect();
-        Outcome::Ok(Answer::Seen { holders, queue })
+        Outcome::Ok(Success::Seen { holders, queue })
     }
 
     /// Handles a client that disconnects during a request.
@@ -387,7 +387,7 @@ fn lease(bug: Bug, ttl_ms: u64, fence: u64) -> u64 {
 }
 
 fn granted(hold: &Hold) -> Outcome {
-    Outcome::Ok(Answer::Granted {
+    Outcome::Ok(Success::Granted {
         fence: hold.fence,
         ttl_ms: hold.ttl_ms,
         expires_in_ms: hold.ttl_ms,
@@ -396,7 +396,7 @@ fn granted(hold: &Hold) -> Outcome {
 }
 
 fn released(fence: Option<u64>) -> Outcome {
-    Outcome::Ok(Answer::Released { fence })
+    Outcome::Ok(Success::Released { fence })
 }
 
 fn refused(code: Code) -> Outcome {

@@ -17,7 +17,7 @@ pub fn process_stat() -> Option<ProcessStat> {
 /// How many descriptors are open.
 pub fn open_descriptors() -> Option<u64> {
     // Since Linux 6.2 the directory's size is the count. Listing tens of thousands of entries takes milliseconds.
-    let reported = fs::metadata("/proc/self/fd").map_or(0, |folder| folder.len());
+    let reported = fs::metadata("/proc/self/fd").map_or(0, |directory| directory.len());
     if reported > 0 { Some(reported) } else { descriptors::count_in("/proc/self/fd") }
 }
 

@@ -13,7 +13,7 @@ use crate::protocol::numbers::parse_integer;
 use crate::protocol::reply::Reply;
 
 /// A reply, or an error after which the command's effects are undone.
-pub(crate) type Answer = Result<Reply, Reply>;
+pub(crate) type CommandResult = Result<Reply, Reply>;
 
 pub(crate) struct CommandContext<'a> {
     pub(crate) name: &'static str,
@@ -96,7 +96,7 @@ pub(crate) fn refused(refusal: Refusal) -> Reply {
 }
 
 pub(crate) fn check_permission(environment: &Environment, access: Access, name: &[u8]) -> Result<(), Reply> {
-    if (environment.rights)(access, name) {
+    if (environment.permissions)(access, name) {
         return Ok(());
     }
     let name = name[..name.len().min(Key::LEN_MAX)].escape_ascii();

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 use holdfast_core::keys::{Change, Draft, Expiry, Found, Key, TimeLeft};
 
-use super::context::{Answer, Clock, CommandContext, flag, integer, is};
+use super::context::{Clock, CommandContext, CommandResult, flag, integer, is};
 use crate::protocol::errors::fixed;
 use crate::protocol::reply::Reply;
 
@@ -131,23 +131,23 @@ impl Conditions {
     }
 }
 
-pub(crate) fn expire(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn expire(call: &mut CommandContext<'_>) -> CommandResult {
     expire_in(call, Unit::Seconds)
 }
 
-pub(crate) fn pexpire(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn pexpire(call: &mut CommandContext<'_>) -> CommandResult {
     expire_in(call, Unit::Milliseconds)
 }
 
-pub(crate) fn expireat(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn expireat(call: &mut CommandContext<'_>) -> CommandResult {
     expire_in(call, Unit::UnixSeconds)
 }
 
-pub(crate) fn pexpireat(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn pexpireat(call: &mut CommandContext<'_>) -> CommandResult {
     expire_in(call, Unit::UnixMilliseconds)
 }
 
-fn expire_in(call: &mut CommandContext<'_>, unit: Unit) -> Answer {
+fn expire_in(call: &mut CommandContext<'_>, unit: Unit) -> CommandResult {
     let (key, conditions) = (call.key()?, Conditions::parse(&call.parts[3..])?);
     let deadline = unit.deadline(call, integer(&call.parts[2])?)?;
     // Reading the time left costs a round to the leader, which a plain renewal does not need.
@@ -159,7 +159,7 @@ fn expire_in(call: &mut CommandContext<'_>, unit: Unit) -> Answer {
     Ok(flag(is_allowed))
 }
 
-pub(crate) fn persist(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn persist(call: &mut CommandContext<'_>) -> CommandResult {
     let key = call.key()?;
     let has_ttl =
         matches!(call.draft.peek(&key), Found::Value(_)) && call.draft.time_left(&key) != TimeLeft::Forever;
@@ -169,23 +169,23 @@ pub(crate) fn persist(call: &mut CommandContext<'_>) -> Answer {
     Ok(flag(has_ttl))
 }
 
-pub(crate) fn ttl(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn ttl(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(time_reply(call.draft.time_left(&call.key()?), to_seconds))
 }
 
-pub(crate) fn pttl(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn pttl(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(time_reply(call.draft.time_left(&call.key()?), |ms| ms))
 }
 
-pub(crate) fn expiretime(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn expiretime(call: &mut CommandContext<'_>) -> CommandResult {
     expires_at(call, to_seconds)
 }
 
-pub(crate) fn pexpiretime(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn pexpiretime(call: &mut CommandContext<'_>) -> CommandResult {
     expires_at(call, |ms| ms)
 }
 
-fn expires_at(call: &mut CommandContext<'_>, in_unit: fn(u64) -> u64) -> Answer {
+fn expires_at(call: &mut CommandContext<'_>, in_unit: fn(u64) -> u64) -> CommandResult {
     let key = call.key()?;
     let left = call.draft.time_left(&key);
     let named = call.draft.named_deadline(&key);

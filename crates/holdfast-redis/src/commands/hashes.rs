@@ -4,7 +4,7 @@ use holdfast_core::keys::{Blob, Change, Found, Value};
 use imbl::OrdMap;
 use triomphe::Arc;
 
-use super::context::{Answer, CommandContext, add, bulk, bulk_or_null, counter, flag, integer};
+use super::context::{CommandContext, CommandResult, add, bulk, bulk_or_null, counter, flag, integer};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::numbers::parse_integer;
 use crate::protocol::reply::Reply;
@@ -25,7 +25,7 @@ fn read_hash(call: &mut CommandContext<'_>) -> Result<Hash, Reply> {
     hash(call.draft.get(&call.key()?))
 }
 
-pub(crate) fn hset(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hset(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, pairs) = (call.key()?, call.pairs(2)?);
     let former_len = hash(call.draft.peek(&key))?.len();
     for [field, value] in pairs {
@@ -34,7 +34,7 @@ pub(crate) fn hset(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::count(hash(call.draft.peek(&key))?.len() - former_len))
 }
 
-pub(crate) fn hsetnx(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hsetnx(call: &mut CommandContext<'_>) -> CommandResult {
     let key = call.key()?;
     let field = Blob::new(&call.parts[2]);
     let found = call.draft.get(&key);
@@ -45,7 +45,7 @@ pub(crate) fn hsetnx(call: &mut CommandContext<'_>) -> Answer {
     Ok(flag(is_new))
 }
 
-pub(crate) fn hincrby(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hincrby(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, field, increment) = (call.key()?, Blob::new(&call.parts[2]), integer(&call.parts[3])?);
     let former = hash(call.draft.peek(&key))?.get(&field).map_or(Some(0), |text| parse_integer(text));
     let sum = add(former.ok_or(fixed("ERR hash value is not an integer"))?, increment)?;
@@ -53,7 +53,7 @@ pub(crate) fn hincrby(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(sum))
 }
 
-pub(crate) fn hdel(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hdel(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, mut deleted) = (call.key()?, 0);
     for field in &call.parts[2..] {
         if hash(call.draft.peek(&key))?.contains_key(&field[..]) {
@@ -64,25 +64,25 @@ pub(crate) fn hdel(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(deleted))
 }
 
-pub(crate) fn hget(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hget(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(bulk_or_null(read_hash(call)?.get(&call.parts[2][..])))
 }
 
-pub(crate) fn hexists(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hexists(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(flag(read_hash(call)?.contains_key(&call.parts[2][..])))
 }
 
-pub(crate) fn hlen(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hlen(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(Reply::count(read_hash(call)?.len()))
 }
 
-pub(crate) fn hkeys(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hkeys(call: &mut CommandContext<'_>) -> CommandResult {
     let hash = read_hash(call)?;
     call.spend_on_elements(hash.len())?;
     Ok(Reply::Array(hash.keys().map(bulk).collect()))
 }
 
-pub(crate) fn hgetall(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn hgetall(call: &mut CommandContext<'_>) -> CommandResult {
     let hash = read_hash(call)?;
     call.spend_on_elements(2 * hash.len())?;
     Ok(Reply::Map(hash.iter().map(|(field, value)| (bulk(field), bulk(value))).collect()))

@@ -1,10 +1,10 @@
 //! Commands for keys of any type.
 
 use bytes::Bytes;
-use holdfast_core::keys::{Change, Found, Key, Refusal, ScanPage, TakeFence, Value};
+use holdfast_core::keys::{Change, Found, Key, RedisLockFence, Refusal, ScanPage, Value};
 use holdfast_core::work;
 
-use super::context::{Answer, CommandContext, integer, is, refused};
+use super::context::{CommandContext, CommandResult, integer, is, refused};
 use crate::environment::Access;
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::glob::glob_matches_within;
@@ -15,7 +15,7 @@ const SCAN_COUNT_MAX: usize = 1_000;
 /// Limits the number of keys per page times the length of the pattern.
 const SCAN_MATCHING_MAX: usize = 32 * 1_024;
 
-pub(crate) fn del(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn del(call: &mut CommandContext<'_>) -> CommandResult {
     let mut deleted = 0;
     for name in &call.parts[1..] {
         let key = call.key_named(name)?;
@@ -27,7 +27,7 @@ pub(crate) fn del(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(deleted))
 }
 
-pub(crate) fn rename(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn rename(call: &mut CommandContext<'_>) -> CommandResult {
     let source = call.key()?;
     let destination = call.key_named(&call.parts[2])?;
     match call.draft.peek(&source) {
@@ -46,16 +46,16 @@ pub(crate) fn rename(call: &mut CommandContext<'_>) -> Answer {
 }
 
 /// `HOLDFAST.FENCE key` returns the fencing token of a Redis lock, or null.
-pub(crate) fn fence(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn fence(call: &mut CommandContext<'_>) -> CommandResult {
     let key = call.key()?;
     Ok(match call.draft.fence(&key) {
         None => Reply::Null,
-        Some(TakeFence::Known(fence)) => Reply::Integer(fence.0.cast_signed()),
-        Some(TakeFence::AfterCommit) => Reply::FenceOf(key),
+        Some(RedisLockFence::Known(fence)) => Reply::Integer(fence.0.cast_signed()),
+        Some(RedisLockFence::AfterCommit) => Reply::FenceOf(key),
     })
 }
 
-pub(crate) fn exists(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn exists(call: &mut CommandContext<'_>) -> CommandResult {
     let mut found = 0;
     for name in &call.parts[1..] {
         found += i64::from(call.draft.get(&call.key_named(name)?) != Found::Absent);
@@ -63,7 +63,7 @@ pub(crate) fn exists(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(found))
 }
 
-pub(crate) fn type_of(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn type_of(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(Reply::status(type_name(&call.draft.get(&call.key()?))))
 }
 
@@ -78,7 +78,7 @@ fn type_name(found: &Found) -> &'static str {
     }
 }
 
-pub(crate) fn scan(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn scan(call: &mut CommandContext<'_>) -> CommandResult {
     let cursor = str::from_utf8(&call.parts[1]).ok().and_then(|cursor| cursor.parse().ok());
     let cursor = cursor.ok_or(fixed("ERR invalid cursor"))?;
     let (mut count, mut pattern, mut wanted_type) = (SCAN_COUNT_DEFAULT, &b"*"[..], None);
@@ -102,7 +102,7 @@ pub(crate) fn scan(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Array(vec![Reply::bulk(page.next.to_string()), names(&page.keys)]))
 }
 
-pub(crate) fn keys(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn keys(call: &mut CommandContext<'_>) -> CommandResult {
     let pattern = &call.parts[1];
     let page = readable_keys(call, pattern, 0, None)?;
     let bytes: usize = page.keys.iter().map(|key| Reply::BYTES_PER_VALUE + key.name().len()).sum();
@@ -112,8 +112,8 @@ pub(crate) fn keys(call: &mut CommandContext<'_>) -> Answer {
     Ok(names(&page.keys))
 }
 
-pub(crate) fn dbsize(call: &mut CommandContext<'_>) -> Answer {
-    if (call.environment.rights)(Access::ListAll, b"") {
+pub(crate) fn dbsize(call: &mut CommandContext<'_>) -> CommandResult {
+    if (call.environment.permissions)(Access::ListAll, b"") {
         return Ok(Reply::Integer(call.draft.count(call.environment.db).map_err(refused)?.cast_signed()));
     }
     Ok(Reply::count(readable_keys(call, b"*", 0, None)?.keys.len()))
@@ -126,14 +126,14 @@ fn readable_keys(
     cursor: u64,
     count: Option<usize>,
 ) -> Result<ScanPage, Reply> {
-    let rights = &call.environment.rights;
-    let may_list_all = rights(Access::ListAll, b"");
+    let permissions = &call.environment.permissions;
+    let may_list_all = permissions(Access::ListAll, b"");
     let is_listed = |key: &Key, work_left: &mut u64| {
         // Check permissions first, or the cost of matching would leak information about hidden names.
         if !may_list_all {
             *work_left = work_left.saturating_sub(work::READ);
         }
-        (may_list_all || rights(Access::List, key.name()))
+        (may_list_all || permissions(Access::List, key.name()))
             && glob_matches_within(pattern, key.name(), work_left)
     };
     call.draft.scan(call.environment.db, cursor, count, is_listed).map_err(refused)

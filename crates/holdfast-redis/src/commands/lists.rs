@@ -8,7 +8,7 @@ use holdfast_core::work;
 use imbl::Vector;
 use triomphe::Arc;
 
-use super::context::{Answer, CommandContext, bulk, bulk_or_null, index_range, integer, is};
+use super::context::{CommandContext, CommandResult, bulk, bulk_or_null, index_range, integer, is};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::numbers::{parse_double, parse_integer};
 use crate::protocol::reply::Reply;
@@ -22,15 +22,15 @@ fn list(found: Found) -> Result<Arc<Vector<Blob>>, Reply> {
     }
 }
 
-pub(crate) fn lpush(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn lpush(call: &mut CommandContext<'_>) -> CommandResult {
     push(call, End::Front)
 }
 
-pub(crate) fn rpush(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn rpush(call: &mut CommandContext<'_>) -> CommandResult {
     push(call, End::Back)
 }
 
-fn push(call: &mut CommandContext<'_>, end: End) -> Answer {
+fn push(call: &mut CommandContext<'_>, end: End) -> CommandResult {
     let key = call.key()?;
     for element in &call.parts[2..] {
         call.write(&key, Change::ListPush(end, Blob::new(element)))?;
@@ -38,15 +38,15 @@ fn push(call: &mut CommandContext<'_>, end: End) -> Answer {
     Ok(Reply::count(list(call.draft.peek(&key))?.len()))
 }
 
-pub(crate) fn lpop(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn lpop(call: &mut CommandContext<'_>) -> CommandResult {
     pop(call, End::Front)
 }
 
-pub(crate) fn rpop(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn rpop(call: &mut CommandContext<'_>) -> CommandResult {
     pop(call, End::Back)
 }
 
-fn pop(call: &mut CommandContext<'_>, end: End) -> Answer {
+fn pop(call: &mut CommandContext<'_>, end: End) -> CommandResult {
     let count = match &call.parts[2..] {
         [] => None,
         [count] => {
@@ -73,7 +73,7 @@ fn starting_at(end: End, list: &Vector<Blob>) -> impl Iterator<Item = &Blob> {
     std::iter::from_fn(move || if end == End::Front { elements.next() } else { elements.next_back() })
 }
 
-pub(crate) fn rpoplpush(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn rpoplpush(call: &mut CommandContext<'_>) -> CommandResult {
     let source = call.key()?;
     let destination = call.key_named(&call.parts[2])?;
     let Some(element) = list(call.draft.peek(&source))?.back().cloned() else { return Ok(Reply::Null) };
@@ -83,20 +83,20 @@ pub(crate) fn rpoplpush(call: &mut CommandContext<'_>) -> Answer {
     Ok(bulk(&element))
 }
 
-pub(crate) fn brpoplpush(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn brpoplpush(call: &mut CommandContext<'_>) -> CommandResult {
     blocking_timeout(call.parts)?;
     rpoplpush(call)
 }
 
-pub(crate) fn blpop(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn blpop(call: &mut CommandContext<'_>) -> CommandResult {
     pop_from_first_filled(call, End::Front)
 }
 
-pub(crate) fn brpop(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn brpop(call: &mut CommandContext<'_>) -> CommandResult {
     pop_from_first_filled(call, End::Back)
 }
 
-fn pop_from_first_filled(call: &mut CommandContext<'_>, end: End) -> Answer {
+fn pop_from_first_filled(call: &mut CommandContext<'_>, end: End) -> CommandResult {
     blocking_timeout(call.parts)?;
     for name in &call.parts[1..call.parts.len() - 1] {
         let key = call.key_named(name)?;
@@ -138,7 +138,7 @@ pub fn blocking_timeout(parts: &[Bytes]) -> Result<Option<Duration>, Reply> {
     Ok((ms > 0.0).then(|| Duration::from_millis(ms as u64)))
 }
 
-pub(crate) fn lrem(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn lrem(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, limit, element) = (call.key()?, integer(&call.parts[2])?, Blob::new(&call.parts[3]));
     if limit == i64::MIN {
         let max = i64::MAX;
@@ -159,7 +159,7 @@ pub(crate) fn lrem(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(count))
 }
 
-pub(crate) fn ltrim(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn ltrim(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, first, last) = (call.key()?, integer(&call.parts[2])?, integer(&call.parts[3])?);
     let len = list(call.draft.peek(&key))?.len();
     // Even a trim that removes nothing is a change for `WATCH`.
@@ -170,7 +170,7 @@ pub(crate) fn ltrim(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::OK)
 }
 
-pub(crate) fn lindex(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn lindex(call: &mut CommandContext<'_>) -> CommandResult {
     let list = list(call.draft.get(&call.key()?))?;
     if list.is_empty() {
         return Ok(Reply::Null);
@@ -179,11 +179,11 @@ pub(crate) fn lindex(call: &mut CommandContext<'_>) -> Answer {
     Ok(bulk_or_null(index_range(index, index, list.len()).next().and_then(|index| list.get(index))))
 }
 
-pub(crate) fn llen(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn llen(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(Reply::count(list(call.draft.get(&call.key()?))?.len()))
 }
 
-pub(crate) fn lrange(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn lrange(call: &mut CommandContext<'_>) -> CommandResult {
     let (first, last) = (integer(&call.parts[2])?, integer(&call.parts[3])?);
     let list = list(call.draft.get(&call.key()?))?;
     let indexes = index_range(first, last, list.len());

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use holdfast_core::keys::{Blob, DATABASES, Effect};
 
-use super::context::{Answer, CommandContext, check_permission, integer, is};
+use super::context::{CommandContext, CommandResult, check_permission, integer, is};
 use crate::environment::{Access, Environment};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::reply::Reply;
@@ -14,7 +14,7 @@ pub const CHANNEL_LEN_MAX: usize = 1_024;
 /// The work limit for counting a message's subscribers.
 const COUNTING_WORK_MAX: u64 = 32_000;
 
-pub(crate) fn ping(parts: &[Bytes], _: &mut Environment) -> Answer {
+pub(crate) fn ping(parts: &[Bytes], _: &mut Environment) -> CommandResult {
     match parts {
         [_] => Ok(Reply::status("PONG")),
         [_, message] => Ok(Reply::Bulk(message.clone())),
@@ -22,23 +22,23 @@ pub(crate) fn ping(parts: &[Bytes], _: &mut Environment) -> Answer {
     }
 }
 
-pub(crate) fn echo(parts: &[Bytes], _: &mut Environment) -> Answer {
+pub(crate) fn echo(parts: &[Bytes], _: &mut Environment) -> CommandResult {
     Ok(Reply::Bulk(parts[1].clone()))
 }
 
-pub(crate) fn select(parts: &[Bytes], environment: &mut Environment) -> Answer {
+pub(crate) fn select(parts: &[Bytes], environment: &mut Environment) -> CommandResult {
     let db = u8::try_from(integer(&parts[1])?).ok().filter(|db| *db < DATABASES);
     environment.db = db.ok_or(fixed("ERR DB index is out of range"))?;
     Ok(Reply::OK)
 }
 
-pub(crate) fn time(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn time(call: &mut CommandContext<'_>) -> CommandResult {
     let now_ms = call.draft.now_unix_ms();
     let (seconds, microseconds) = (now_ms / 1_000, now_ms % 1_000 * 1_000);
     Ok(Reply::Array(vec![Reply::bulk(seconds.to_string()), Reply::bulk(microseconds.to_string())]))
 }
 
-pub(crate) fn publish(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn publish(call: &mut CommandContext<'_>) -> CommandResult {
     let (channel, message) = (&call.parts[1], &call.parts[2]);
     check_permission(call.environment, Access::Publish, channel)?;
     if channel.len() > CHANNEL_LEN_MAX {
@@ -55,15 +55,15 @@ pub(crate) fn publish(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::count(count))
 }
 
-pub(crate) fn flushdb(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn flushdb(call: &mut CommandContext<'_>) -> CommandResult {
     flush(call, Some(call.environment.db))
 }
 
-pub(crate) fn flushall(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn flushall(call: &mut CommandContext<'_>) -> CommandResult {
     flush(call, None)
 }
 
-fn flush(call: &mut CommandContext<'_>, db: Option<u8>) -> Answer {
+fn flush(call: &mut CommandContext<'_>, db: Option<u8>) -> CommandResult {
     if !call.environment.may_flush {
         let name = call.name.to_uppercase();
         return Err(Reply::error(format!(

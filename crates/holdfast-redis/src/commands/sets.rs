@@ -4,7 +4,7 @@ use holdfast_core::keys::{Blob, Change, Found, Value};
 use imbl::OrdSet;
 use triomphe::Arc;
 
-use super::context::{Answer, CommandContext, bulk, flag};
+use super::context::{CommandContext, CommandResult, bulk, flag};
 use crate::protocol::errors;
 use crate::protocol::reply::Reply;
 
@@ -16,7 +16,7 @@ fn set(found: Found) -> Result<Arc<OrdSet<Blob>>, Reply> {
     }
 }
 
-pub(crate) fn sadd(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn sadd(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, mut added) = (call.key()?, 0);
     for member in &call.parts[2..] {
         if !set(call.draft.peek(&key))?.contains(&member[..]) {
@@ -27,7 +27,7 @@ pub(crate) fn sadd(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(added))
 }
 
-pub(crate) fn srem(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn srem(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, mut removed) = (call.key()?, 0);
     for member in &call.parts[2..] {
         if set(call.draft.peek(&key))?.contains(&member[..]) {
@@ -38,11 +38,11 @@ pub(crate) fn srem(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(removed))
 }
 
-pub(crate) fn sismember(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn sismember(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(flag(set(call.draft.get(&call.key()?))?.contains(&call.parts[2][..])))
 }
 
-pub(crate) fn scard(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn scard(call: &mut CommandContext<'_>) -> CommandResult {
     match call.draft.get(&call.key()?) {
         // A key that exists is never empty.
         Found::Locked => Ok(Reply::Integer(1)),
@@ -50,7 +50,7 @@ pub(crate) fn scard(call: &mut CommandContext<'_>) -> Answer {
     }
 }
 
-pub(crate) fn smembers(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn smembers(call: &mut CommandContext<'_>) -> CommandResult {
     let set = set(call.draft.get(&call.key()?))?;
     call.spend_on_elements(set.len())?;
     Ok(Reply::Set(set.iter().map(bulk).collect()))

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, ELEMENTS_MAX, Found, Score, SortedSet, Value};
 use triomphe::Arc;
 
-use super::context::{Answer, CommandContext, bulk, index_range, integer, is};
+use super::context::{CommandContext, CommandResult, bulk, index_range, integer, is};
 use crate::protocol::errors::{self, fixed};
 use crate::protocol::numbers::parse_double;
 use crate::protocol::reply::Reply;
@@ -75,15 +75,15 @@ impl AddOptions {
     }
 }
 
-pub(crate) fn zadd(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zadd(call: &mut CommandContext<'_>) -> CommandResult {
     add(call, AddOptions::default())
 }
 
-pub(crate) fn zincrby(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zincrby(call: &mut CommandContext<'_>) -> CommandResult {
     add(call, AddOptions { increments: true, ..AddOptions::default() })
 }
 
-fn add(call: &mut CommandContext<'_>, mut options: AddOptions) -> Answer {
+fn add(call: &mut CommandContext<'_>, mut options: AddOptions) -> CommandResult {
     let (key, mut count, mut last_score) = (call.key()?, 0, None);
     for (given, member) in options.parse(&call.parts[2..])? {
         let found = if options.if_absent { call.draft.get(&key) } else { call.draft.peek(&key) };
@@ -101,7 +101,7 @@ fn score_or_null(score: Option<Score>) -> Reply {
     score.map_or(Reply::Null, |score| Reply::Double(score.get()))
 }
 
-pub(crate) fn zrem(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zrem(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, mut removed) = (call.key()?, 0);
     for member in &call.parts[2..] {
         if sorted_set(call.draft.peek(&key))?.score(member).is_some() {
@@ -112,7 +112,7 @@ pub(crate) fn zrem(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::Integer(removed))
 }
 
-pub(crate) fn zremrangebyscore(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zremrangebyscore(call: &mut CommandContext<'_>) -> CommandResult {
     let (key, range) = (call.key()?, ScoreRange::parse(&call.parts[2], &call.parts[3])?);
     let set = sorted_set(call.draft.peek(&key))?;
     let Range { start, end } = range.ranks(&set);
@@ -122,11 +122,11 @@ pub(crate) fn zremrangebyscore(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::count(end - start))
 }
 
-pub(crate) fn zscore(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zscore(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(score_or_null(read_sorted_set(call)?.score(&call.parts[2])))
 }
 
-pub(crate) fn zrank(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zrank(call: &mut CommandContext<'_>) -> CommandResult {
     let with_score = match &call.parts[3..] {
         [] => false,
         [option] if is(option, "withscore") => true,
@@ -141,7 +141,7 @@ pub(crate) fn zrank(call: &mut CommandContext<'_>) -> Answer {
     Ok(if with_score { Reply::Array(vec![rank, Reply::Double(score.get())]) } else { rank })
 }
 
-pub(crate) fn zcard(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zcard(call: &mut CommandContext<'_>) -> CommandResult {
     match call.draft.get(&call.key()?) {
         // Report a full set, so that semaphore libraries see no free permits.
         Found::Locked => Ok(Reply::count(ELEMENTS_MAX)),
@@ -149,7 +149,7 @@ pub(crate) fn zcard(call: &mut CommandContext<'_>) -> Answer {
     }
 }
 
-pub(crate) fn zcount(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zcount(call: &mut CommandContext<'_>) -> CommandResult {
     let range = ScoreRange::parse(&call.parts[2], &call.parts[3])?;
     Ok(Reply::count(range.ranks(&*read_sorted_set(call)?).len()))
 }
@@ -195,15 +195,15 @@ struct RangeOptions {
     limit: Option<(i64, i64)>,
 }
 
-pub(crate) fn zrange(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zrange(call: &mut CommandContext<'_>) -> CommandResult {
     range(call, RangeOptions::default())
 }
 
-pub(crate) fn zrevrange(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zrevrange(call: &mut CommandContext<'_>) -> CommandResult {
     range(call, RangeOptions { is_reversed: true, ..RangeOptions::default() })
 }
 
-pub(crate) fn zrangebyscore(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn zrangebyscore(call: &mut CommandContext<'_>) -> CommandResult {
     range(call, RangeOptions { by_score: true, ..RangeOptions::default() })
 }
 
@@ -240,7 +240,7 @@ impl RangeOptions {
         ranks: Range<usize>,
         skip: usize,
         count: usize,
-    ) -> Answer {
+    ) -> CommandResult {
         let skip = skip.min(ranks.len());
         let count = count.min(ranks.len() - skip);
         call.spend_on_elements(count)?;
@@ -258,7 +258,7 @@ impl RangeOptions {
     }
 }
 
-fn range(call: &mut CommandContext<'_>, options: RangeOptions) -> Answer {
+fn range(call: &mut CommandContext<'_>, options: RangeOptions) -> CommandResult {
     let from = &call.parts[2];
     let to = &call.parts[3];
     let options = options.parse(&call.parts[4..])?;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_core::keys::{Blob, Change, Expiry, Found, Key, Refusal, Value};
 
 use super::context::{
-    Answer, CommandContext, add, bulk, bulk_or_null, counter, flag, index_range, integer, is, refused,
+    CommandContext, CommandResult, add, bulk, bulk_or_null, counter, flag, index_range, integer, is, refused,
 };
 use super::expiry::Unit;
 use crate::protocol::errors::{self, fixed};
@@ -93,7 +93,7 @@ impl<'a> SetOptions<'a> {
 }
 
 /// Sets the first argument's key, and answers as `SET` does.
-fn set_with(call: &mut CommandContext<'_>, value: &[u8], options: &SetOptions<'_>) -> Answer {
+fn set_with(call: &mut CommandContext<'_>, value: &[u8], options: &SetOptions<'_>) -> CommandResult {
     let key = call.key()?;
     let expiry = match options.ttl {
         Some((unit, amount)) => unit.expiry_of_set(call, amount)?,
@@ -108,53 +108,53 @@ fn set_with(call: &mut CommandContext<'_>, value: &[u8], options: &SetOptions<'_
     Ok(former.unwrap_or(Reply::OK))
 }
 
-pub(crate) fn set(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn set(call: &mut CommandContext<'_>) -> CommandResult {
     let parts = call.parts;
     set_with(call, &parts[2], &SetOptions::parse(&parts[3..])?)
 }
 
-pub(crate) fn setnx(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn setnx(call: &mut CommandContext<'_>) -> CommandResult {
     let parts = call.parts;
     Ok(flag(
         set_with(call, &parts[2], &SetOptions { if_absent: true, ..SetOptions::default() })? == Reply::OK,
     ))
 }
 
-pub(crate) fn setex(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn setex(call: &mut CommandContext<'_>) -> CommandResult {
     set_for(call, Unit::Seconds)
 }
 
-pub(crate) fn psetex(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn psetex(call: &mut CommandContext<'_>) -> CommandResult {
     set_for(call, Unit::Milliseconds)
 }
 
-fn set_for(call: &mut CommandContext<'_>, unit: Unit) -> Answer {
+fn set_for(call: &mut CommandContext<'_>, unit: Unit) -> CommandResult {
     let parts = call.parts;
     set_with(call, &parts[3], &SetOptions { ttl: Some((unit, &parts[2])), ..SetOptions::default() })
 }
 
-pub(crate) fn getset(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn getset(call: &mut CommandContext<'_>) -> CommandResult {
     let parts = call.parts;
     set_with(call, &parts[2], &SetOptions { returns_former: true, ..SetOptions::default() })
 }
 
-pub(crate) fn get(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn get(call: &mut CommandContext<'_>) -> CommandResult {
     Ok(bulk_or_null(string(&call.draft.get(&call.key()?))?.as_ref()))
 }
 
-pub(crate) fn getdel(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn getdel(call: &mut CommandContext<'_>) -> CommandResult {
     let key = call.key()?;
     let Some(value) = string(&call.draft.peek(&key))? else { return Ok(Reply::Null) };
     call.write(&key, Change::Delete)?;
     Ok(bulk(&value))
 }
 
-pub(crate) fn strlen(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn strlen(call: &mut CommandContext<'_>) -> CommandResult {
     let value = string(&call.draft.get(&call.key()?))?;
     Ok(Reply::count(value.map_or(0, |value| value.len())))
 }
 
-pub(crate) fn getrange(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn getrange(call: &mut CommandContext<'_>) -> CommandResult {
     let (first, last) = (integer(&call.parts[2])?, integer(&call.parts[3])?);
     let value = string(&call.draft.get(&call.key()?))?;
     let value = value.as_deref().filter(|_| !(last < first && first < 0)).unwrap_or_default();
@@ -163,7 +163,7 @@ pub(crate) fn getrange(call: &mut CommandContext<'_>) -> Answer {
     Ok(Reply::bulk(value[index_range(first, last, value.len())].to_vec()))
 }
 
-pub(crate) fn delex(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn delex(call: &mut CommandContext<'_>) -> CommandResult {
     let key = call.key()?;
     let is_allowed = match &call.parts[2..] {
         [] => matches!(call.draft.peek(&key), Found::Value(_)),
@@ -184,7 +184,7 @@ pub(crate) fn delex(call: &mut CommandContext<'_>) -> Answer {
     Ok(flag(is_allowed))
 }
 
-pub(crate) fn mget(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn mget(call: &mut CommandContext<'_>) -> CommandResult {
     let parts = call.parts;
     let value = |name: &Bytes| {
         let found = call.draft.get(&call.key_named(name)?);
@@ -193,14 +193,14 @@ pub(crate) fn mget(call: &mut CommandContext<'_>) -> Answer {
     parts[1..].iter().map(value).collect::<Result<_, _>>().map(Reply::Array)
 }
 
-pub(crate) fn mset(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn mset(call: &mut CommandContext<'_>) -> CommandResult {
     for [name, value] in call.pairs(1)? {
         call.write(&call.key_named(name)?, Change::Set(Blob::new(value), Expiry::Never))?;
     }
     Ok(Reply::OK)
 }
 
-pub(crate) fn msetnx(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn msetnx(call: &mut CommandContext<'_>) -> CommandResult {
     for [name, _] in call.pairs(1)? {
         if call.draft.get(&call.key_named(name)?) != Found::Absent {
             return Ok(flag(false));
@@ -209,23 +209,23 @@ pub(crate) fn msetnx(call: &mut CommandContext<'_>) -> Answer {
     mset(call).map(|_| flag(true))
 }
 
-pub(crate) fn incr(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn incr(call: &mut CommandContext<'_>) -> CommandResult {
     count(call, 1)
 }
 
-pub(crate) fn decr(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn decr(call: &mut CommandContext<'_>) -> CommandResult {
     count(call, -1)
 }
 
-pub(crate) fn incrby(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn incrby(call: &mut CommandContext<'_>) -> CommandResult {
     count(call, integer(&call.parts[2])?)
 }
 
-pub(crate) fn decrby(call: &mut CommandContext<'_>) -> Answer {
+pub(crate) fn decrby(call: &mut CommandContext<'_>) -> CommandResult {
     count(call, integer(&call.parts[2])?.checked_neg().ok_or(fixed("ERR decrement would overflow"))?)
 }
 
-fn count(call: &mut CommandContext<'_>, increment: i64) -> Answer {
+fn count(call: &mut CommandContext<'_>, increment: i64) -> CommandResult {
     let key = call.key()?;
     let former = match call.draft.peek(&key) {
         Found::Locked => return Err(refused(Refusal::Locked)),

@@ -203,7 +203,7 @@ fn every_key_and_channel_of_a_command_needs_permission() {
     let mut client = Client::new();
     client.gets(&[("MSET mine 1 readable 2 secret 3", "+OK")]);
     let before = client.draft.checkpoint();
-    client.environment.rights =
+    client.environment.permissions =
         Arc::new(|access, name| name == b"mine" || (name == b"readable" && access == Access::Read));
     let lines = [
         "GET secret",

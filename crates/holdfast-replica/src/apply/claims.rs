@@ -121,8 +121,8 @@ impl Claims {
 #[cfg(test)]
 mod tests {
     use holdfast_core::{
-        AcquireMany, AttemptKey, Batch, Cause, ClusterTime, Intervention, Item, LockList, Metadata, Op,
-        Owner, Place, Reason, Share, Ttl, Wait,
+        AcquireMany, AttemptKey, AttemptRef, Batch, Cause, ClusterTime, Intervention, Item, LockList,
+        Metadata, Op, Owner, Reason, Share, Ttl, Wait,
     };
 
     use super::*;
@@ -208,7 +208,7 @@ mod tests {
     fn granted_many() -> (LockTable, Vec<Event>) {
         let key = |number| AttemptKey([number; 16]);
         let item = |name: &str, number| Item {
-            place: Place { lock: LockName::new(name).unwrap(), key: key(number) },
+            place: AttemptRef { lock: LockName::new(name).unwrap(), key: key(number) },
             share: Share::Exclusive,
         };
         let origin = |call| Origin { node: 2, boot: 1, call };

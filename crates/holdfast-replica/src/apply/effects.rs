@@ -32,7 +32,7 @@ pub(crate) struct Effects {
     pub(crate) keys: KeyProgress,
     pub(crate) progress: Watched<Progress>,
     /// The term of the last applied entry, and [`Progress::reopens`].
-    pub(crate) term_and_reopen: Watched<(u64, bool)>,
+    pub(crate) term_and_fence_advance: Watched<(u64, bool)>,
     /// Notifies only of deadlines before the tick task's next wakeup.
     pub(crate) schedule: Watched<Schedule>,
     pub(crate) last_event: Watched<u64>,
@@ -49,7 +49,7 @@ impl Effects {
             counters,
             keys: KeyProgress::default(),
             progress: Watched::new(Progress::default()),
-            term_and_reopen: Watched::new((0, false)),
+            term_and_fence_advance: Watched::new((0, false)),
             schedule: Watched::new(Schedule::default()),
             last_event: Watched::new(0),
             pacing,
@@ -87,8 +87,9 @@ impl Effects {
             progress.reopens = table.reopens_since().is_some();
             true
         });
-        let term_and_reopen = (position.term, table.reopens_since().is_some());
-        self.term_and_reopen.change(|last| std::mem::replace(last, term_and_reopen) != term_and_reopen);
+        let term_and_fence_advance = (position.term, table.reopens_since().is_some());
+        self.term_and_fence_advance
+            .change(|last| std::mem::replace(last, term_and_fence_advance) != term_and_fence_advance);
         self.schedule.change(|schedule| {
             let needs_earlier_tick = schedule.has_only_period_timers && !table.has_only_period_timers();
             schedule.has_only_period_timers = table.has_only_period_timers();

@@ -13,7 +13,7 @@ use tokio::sync::mpsc;
 use crate::raft::listener::Position;
 
 /// The number of answered calls to remember. It must cover all calls whose entries this node has yet to apply.
-const ANSWERED_MAX: usize = 100_000;
+const FINISHED_MAX: usize = 100_000;
 
 /// Tells a waiting call what happened to its attempt.
 #[derive(Clone, Debug)]
@@ -50,25 +50,25 @@ pub(crate) struct Waiters {
     boot: u32,
     calls: Mutex<BTreeMap<AttemptKey, Vec<WaitingCall>>>,
     /// Recent calls that got their grant in the leader's reply.
-    answered: Mutex<AnsweredCalls>,
+    responded: Mutex<FinishedCalls>,
     /// Commands that no caller waits for.
     deferred: mpsc::UnboundedSender<Op>,
 }
 
 /// A bounded set that evicts in insertion order. Call numbers cannot give that order, because they wrap at 2^32.
 #[derive(Debug, Default)]
-struct AnsweredCalls {
+struct FinishedCalls {
     numbers: BTreeSet<u32>,
     order: VecDeque<u32>,
 }
 
-impl AnsweredCalls {
+impl FinishedCalls {
     fn insert(&mut self, number: u32) {
         if !self.numbers.insert(number) {
             return;
         }
         self.order.push_back(number);
-        if self.order.len() > ANSWERED_MAX
+        if self.order.len() > FINISHED_MAX
             && let Some(oldest) = self.order.pop_front()
         {
             self.numbers.remove(&oldest);
@@ -78,7 +78,7 @@ impl AnsweredCalls {
 
 impl Waiters {
     pub(crate) fn new(node: NodeId, boot: u32, deferred: mpsc::UnboundedSender<Op>) -> Self {
-        Self { node, boot, calls: Mutex::default(), answered: Mutex::default(), deferred }
+        Self { node, boot, calls: Mutex::default(), responded: Mutex::default(), deferred }
     }
 
     /// Subscribes a call to its attempt's events, starting when its acquire is applied.
@@ -129,12 +129,12 @@ impl Waiters {
     /// Protects a grant that came in the leader's reply. This node may apply it only after the call has ended.
     ///
     /// A call that is proposed twice can be granted from the queue in between. The second reply then carries the grant.
-    pub(crate) fn mark_answered(&self, number: u32) {
-        self.answered.lock().expect("no holder panics").insert(number);
+    pub(crate) fn mark_finished(&self, number: u32) {
+        self.responded.lock().expect("no holder panics").insert(number);
     }
 
-    fn is_answered(&self, number: u32) -> bool {
-        self.answered.lock().expect("no holder panics").numbers.contains(&number)
+    fn has_response(&self, number: u32) -> bool {
+        self.responded.lock().expect("no holder panics").numbers.contains(&number)
     }
 
     /// The number of attempts with a client connected to this node.
@@ -173,7 +173,7 @@ impl Waiters {
     }
 
     fn abandon(&self, event: &Event, origin: Origin) {
-        if !self.is_answered(origin.call) {
+        if !self.has_response(origin.call) {
             self.defer(Op::Abandon { lock: event.lock.clone(), key: event.key, origin });
         }
     }
@@ -280,13 +280,13 @@ mod tests {
         (table, applied.events.pop().unwrap())
     }
 
-    fn abandoned(number: Option<u32>, has_answered: bool) -> Vec<Op> {
+    fn abandoned(number: Option<u32>, has_responded: bool) -> Vec<Op> {
         let (deferred, mut run) = mpsc::unbounded_channel();
         let waiters = Waiters::new(2, 1, deferred);
         let (table, granted) = granted_to_one_who_asked_twice();
         let _notices = number.map(|number| waiters.register(WAITER, lock(), number));
-        if has_answered {
-            waiters.mark_answered(9);
+        if has_responded {
+            waiters.mark_finished(9);
         }
         waiters.notify(Position { term: 1, index: 1 }, &granted, &table);
         std::iter::from_fn(|| run.try_recv().ok()).collect()
@@ -344,20 +344,20 @@ mod tests {
 
     #[test]
     fn finished_calls_are_remembered_when_call_numbers_wrap() {
-        let mut answered = AnsweredCalls::default();
-        let last = u32::try_from(ANSWERED_MAX).unwrap();
+        let mut responded = FinishedCalls::default();
+        let last = u32::try_from(FINISHED_MAX).unwrap();
         for ago in 0..last {
-            answered.insert(u32::MAX - last + 1 + ago);
+            responded.insert(u32::MAX - last + 1 + ago);
         }
-        answered.insert(0);
-        answered.insert(1);
+        responded.insert(0);
+        responded.insert(1);
         assert!(
-            answered.numbers.contains(&0)
-                && answered.numbers.contains(&1)
-                && answered.numbers.contains(&u32::MAX)
+            responded.numbers.contains(&0)
+                && responded.numbers.contains(&1)
+                && responded.numbers.contains(&u32::MAX)
         );
-        assert!(!answered.numbers.contains(&(u32::MAX - last + 1)), "the oldest is forgotten");
-        assert_eq!(answered.numbers.len(), ANSWERED_MAX);
+        assert!(!responded.numbers.contains(&(u32::MAX - last + 1)), "the oldest is forgotten");
+        assert_eq!(responded.numbers.len(), FINISHED_MAX);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use holdfast_core::ClusterVersion;
 
 use crate::network::messages::ChangeRefusal;
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::runtime::env::NodeId;
 
 /// Why a change failed or could not be confirmed.
@@ -14,7 +14,7 @@ pub enum ChangeFailure {
     Refused(#[from] ChangeRefusal),
     /// No leader responded.
     #[error(transparent)]
-    Unanswered(#[from] Unanswered),
+    RequestError(#[from] RequestError),
 }
 
 /// A node that requests to join the cluster.

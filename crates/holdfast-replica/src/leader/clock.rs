@@ -5,7 +5,7 @@
 //! proposes a *tick*, which is an entry without commands.
 //!
 //! A new leader starts its clock once it has applied an entry of its own term. It continues from the last time that it
-//! knows of, and adds the time elapsed on its monotonic clock (`raft::leading`). The clock stops while there is no
+//! knows of, and adds the time elapsed on its monotonic clock (`raft::leader_state`). The clock stops while there is no
 //! leader with a quorum, because clients cannot renew then. A failover can therefore delay an expiry, but must never
 //! make it happen early. Periodic ticks limit how much elapsed time a failover loses.
 //!
@@ -55,7 +55,7 @@ impl<R: Runtime> LeaderClock<R> {
     pub(crate) async fn follow_elections(self: Arc<Self>) {
         let metrics = self.consensus.raft.server_metrics();
         let mut role_changes = self.consensus.role_changes.watch();
-        let mut term_and_reopen = self.effects.term_and_reopen.watch();
+        let mut term_and_fence_advance = self.effects.term_and_fence_advance.watch();
         let mut last = None;
         loop {
             role_changes.take();
@@ -69,9 +69,9 @@ impl<R: Runtime> LeaderClock<R> {
                 self.leader_changes.fetch_add(1, Ordering::Relaxed);
                 tracing::info!(leader, term, "leader elected");
             }
-            term_and_reopen.take();
+            term_and_fence_advance.take();
             self.consensus.leadership.update(state.is_leader().then_some(term), &self.effects.progress.get());
-            R::select2(role_changes.changed(), term_and_reopen.changed()).await;
+            R::select2(role_changes.changed(), term_and_fence_advance.changed()).await;
         }
     }
 

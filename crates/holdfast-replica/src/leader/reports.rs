@@ -72,8 +72,8 @@ impl<R: Runtime> Reports<R> {
         }
         let (lane, kind) = (PeerLane::Forward, CallKind::Status);
         let asked = R::Instant::now();
-        let answer = self.transport.call(peer, lane, kind, Bytes::new(), REPORT_TIMEOUT).await;
-        let report = NodeReport::decode(&answer.ok()?)?;
+        let response = self.transport.call(peer, lane, kind, Bytes::new(), REPORT_TIMEOUT).await;
+        let report = NodeReport::decode(&response.ok()?)?;
         self.priorities.lock().expect("no holder panics").insert(peer.node, report.leader_priority());
         self.contacts.note(peer.node, Direction::Outgoing);
         self.contacts.note_round_trip(peer.node, asked.elapsed());

@@ -28,7 +28,7 @@ use crate::apply::effects::Effects;
 use crate::membership::boots::BootTracker;
 use crate::network::limits::LOOKUP_TIMEOUT;
 use crate::network::{ClusterAncestry, messages};
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::founding::{FIRST_POINT, meta_of, vote_of_founder};
@@ -142,12 +142,12 @@ impl<R: Runtime> Bootstrap<R> {
     }
 
     /// Rejects calls while the bootstrap is blocked.
-    pub(crate) fn check(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check(&self) -> Result<(), RequestError> {
         if !self.state.is_blocked.load(Ordering::Relaxed) {
             return Ok(());
         }
         let what = self.obstacle().unwrap_or_default();
-        Err(Unanswered::NoLeader(format!("the cluster cannot start: {what}")))
+        Err(RequestError::NoLeader(format!("the cluster cannot start: {what}")))
     }
 
     /// Periodically copies the members' last boots from the leader.
@@ -264,7 +264,7 @@ impl<R: Runtime> Bootstrap<R> {
         loop {
             let obstacles = match self.stage() {
                 Stage::Over => break,
-                Stage::Founding => self.found_cluster().await?,
+                Stage::Founding => self.form_cluster().await?,
                 Stage::Beginning => self.check_members().await,
             };
             rounds = if obstacles.is_empty() { 0 } else { rounds + 1 };
@@ -292,16 +292,17 @@ impl<R: Runtime> Bootstrap<R> {
     }
 
     /// Runs one round and returns its obstacles.
-    async fn found_cluster(&self) -> io::Result<Vec<String>> {
+    async fn form_cluster(&self) -> io::Result<Vec<String>> {
         let list = &self.first_members;
         let others = addresses(list, self.node.id);
         let findings = join_all(others.iter().map(|peer| self.check_founder(peer))).await;
-        let (mut folders, mut obstacles) = (BTreeMap::from([(self.node.id, self.node.storage)]), Vec::new());
+        let (mut directories, mut obstacles) =
+            (BTreeMap::from([(self.node.id, self.node.storage)]), Vec::new());
         let mut version = self.node.supported_versions.newest;
         for (peer, finding) in others.iter().zip(findings) {
             match finding {
                 Finding::Ready(storage, newest) => {
-                    folders.insert(peer.node, storage);
+                    directories.insert(peer.node, storage);
                     version = version.min(newest);
                 }
                 Finding::HasBegun => {
@@ -317,7 +318,7 @@ impl<R: Runtime> Bootstrap<R> {
         // A leader may have added this node during the round.
         if obstacles.is_empty() && self.storage.log.last().is_none() {
             let cluster = ClusterId(random_u128::<R>());
-            let table = LockTable::bootstrap(cluster, folders, (self.node.wall_clock)());
+            let table = LockTable::bootstrap(cluster, directories, (self.node.wall_clock)());
             self.install_first_state(&table.at_version(version)).await?;
             tracing::info!(%cluster, "created a new cluster");
         }
@@ -449,8 +450,8 @@ impl<R: Runtime> Bootstrap<R> {
             bytes: file.read_chunk(0).await.map_err(|error| error.to_string())?.to_vec(),
         };
         let (lane, kind) = (PeerLane::Bulk, CallKind::SnapshotChunk);
-        let answer = self.transport.call(peer, lane, kind, messages::encode(&chunk), SEND_TIMEOUT).await;
-        match messages::decode(&answer.map_err(|error| error.to_string())?) {
+        let response = self.transport.call(peer, lane, kind, messages::encode(&chunk), SEND_TIMEOUT).await;
+        match messages::decode(&response.map_err(|error| error.to_string())?) {
             Some(ChunkReply::Done(_)) => Ok(()),
             Some(ChunkReply::Failed(why)) => Err(why),
             _ => Err("its reply is malformed".into()),
@@ -479,8 +480,8 @@ impl<R: Runtime> Bootstrap<R> {
     pub(crate) async fn introduction_of(&self, peer: &PeerAddress) -> Result<Introduction, String> {
         let (lane, kind) = (PeerLane::Inquiry, CallKind::Introduce);
         match self.transport.call(peer, lane, kind, Bytes::new(), ASK_TIMEOUT).await {
-            Ok(answer) => messages::decode(&answer).ok_or_else(|| "its reply is malformed".into()),
-            Err(CallError::NotSent(why) | CallError::NoAnswer(why)) => Err(why),
+            Ok(response) => messages::decode(&response).ok_or_else(|| "its reply is malformed".into()),
+            Err(CallError::NotSent(why) | CallError::NoResponse(why)) => Err(why),
         }
     }
 

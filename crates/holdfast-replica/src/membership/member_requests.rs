@@ -8,7 +8,7 @@ use openraft_rt::Instant as _;
 use crate::leader::changes::ChangeFailure;
 use crate::membership::members::{Members, UNFINISHED};
 use crate::network::messages::{self, ChangeRefusal, OperateCall, OperateReply, OperatorRequest};
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::raft::leadership::Leader;
 use crate::runtime::env::{CallError, CallKind, NodeId, PeerAddress, PeerLane, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
@@ -34,14 +34,14 @@ impl<R: Runtime> Members<R> {
                 OperateReply::NotLeader(why) => why,
                 // A second transfer would disturb the first, or move the leadership again.
                 OperateReply::Unknown(why) if matches!(request, OperatorRequest::Transfer { .. }) => {
-                    return Err(Unanswered::UnknownOutcome(why).into());
+                    return Err(RequestError::UnknownOutcome(why).into());
                 }
                 OperateReply::Unknown(why) => lost.insert(why).clone(),
             };
             if R::Instant::now() + PAUSE >= deadline {
                 return Err(match lost {
-                    Some(why) => Unanswered::UnknownOutcome(why).into(),
-                    None => Unanswered::NoLeader(why).into(),
+                    Some(why) => RequestError::UnknownOutcome(why).into(),
+                    None => RequestError::NoLeader(why).into(),
                 });
             }
             R::sleep(PAUSE).await;
@@ -49,7 +49,7 @@ impl<R: Runtime> Members<R> {
     }
 
     /// Handles a request from a peer.
-    pub(crate) async fn answer_operator(&self, call: OperateCall) -> OperateReply {
+    pub(crate) async fn handle_operator_call(&self, call: OperateCall) -> OperateReply {
         match call.request {
             OperatorRequest::Removed => self.node.note_removal(),
             OperatorRequest::Pinned => self.reports.pin(),
@@ -97,10 +97,10 @@ impl<R: Runtime> Members<R> {
         let call = OperateCall { may_forward, timeout_ms, request: request.clone() };
         let (lane, kind) = (PeerLane::Forward, CallKind::Operate);
         match self.transport.call(peer, lane, kind, messages::encode(&call), timeout).await {
-            Ok(answer) => messages::decode(&answer)
+            Ok(response) => messages::decode(&response)
                 .unwrap_or_else(|| OperateReply::Unknown("the leader's response is malformed".into())),
             Err(CallError::NotSent(why)) => OperateReply::NotLeader(why),
-            Err(CallError::NoAnswer(why)) => OperateReply::Unknown(why),
+            Err(CallError::NoResponse(why)) => OperateReply::Unknown(why),
         }
     }
 
@@ -109,13 +109,13 @@ impl<R: Runtime> Members<R> {
         &self,
         leader: NodeId,
         timeout: Duration,
-    ) -> Result<(), Unanswered> {
+    ) -> Result<(), RequestError> {
         let leads = || match self.consensus.leadership.leader() {
             Leader::Me(_) => self.node.id == leader,
             Leader::Other(other) => other.node == leader,
             Leader::Nobody(_) => false,
         };
-        let why = || Unanswered::UnknownOutcome(format!("node {leader} was elected but does not respond"));
+        let why = || RequestError::UnknownOutcome(format!("node {leader} was elected but does not respond"));
         self.wait_until(leads, timeout).await.then_some(()).ok_or_else(why)
     }
 

@@ -189,15 +189,15 @@ impl<R: Runtime> Members<R> {
             let peer = PeerAddress { node: *node, addr: membership.addr(*node).unwrap_or_default().into() };
             async move { (peer.node, self.reports.of(&peer).await.is_some_and(|report| report.can_store())) }
         };
-        let answers = join_all(voters.iter().map(ask)).await;
+        let responses = join_all(voters.iter().map(ask)).await;
         let silent: Vec<_> =
-            answers.iter().filter(|(_, answers)| !answers).map(|(node, _)| node.to_string()).collect();
-        let (needed, answering) = (voters.len() / 2 + 1, voters.len() - silent.len());
-        if answering >= needed {
+            responses.iter().filter(|(_, responses)| !responses).map(|(node, _)| node.to_string()).collect();
+        let (needed, responding) = (voters.len() / 2 + 1, voters.len() - silent.len());
+        if responding >= needed {
             return Ok(());
         }
         Err(ChangeRefusal::Unsafe(format!(
-            "the cluster would need {needed} of its {} voters, but only {answering} would be available. \
+            "the cluster would need {needed} of its {} voters, but only {responding} would be available. \
              Unavailable: node {}. A node is unavailable if it does not respond, has diverged or cannot \
              write. Check the cluster's health, then repair or remove those nodes first",
             voters.len(),
@@ -257,8 +257,8 @@ impl<R: Runtime> Members<R> {
         }
         let peer = PeerAddress { node, addr: addr.into() };
         let (lane, kind) = (PeerLane::Forward, CallKind::Status);
-        let answer = self.transport.call_exactly(&peer, lane, kind, Bytes::new(), REACH_TIMEOUT).await;
-        let report = answer.map(|bytes| NodeReport::decode(&bytes));
+        let response = self.transport.call_exactly(&peer, lane, kind, Bytes::new(), REACH_TIMEOUT).await;
+        let report = response.map(|bytes| NodeReport::decode(&bytes));
         let why = match report {
             Ok(Some(report)) if report.storage != storage => {
                 "its data directory is not the one that it reported".into()
@@ -273,7 +273,7 @@ impl<R: Runtime> Members<R> {
             }
             Ok(Some(_)) => return Ok(()),
             Ok(None) => "its reply is malformed".into(),
-            Err(CallError::NotSent(why) | CallError::NoAnswer(why)) => why,
+            Err(CallError::NotSent(why) | CallError::NoResponse(why)) => why,
         };
         Err(ChangeRefusal::Unsafe(format!(
             "the leader, node {}, does not reach node {node} at {addr}: {why}. Also check --peer-listen and \
@@ -425,8 +425,8 @@ impl<R: Runtime> Members<R> {
         let call =
             messages::OperateCall { may_forward: false, timeout_ms: 0, request: OperatorRequest::Pinned };
         let (lane, kind) = (PeerLane::Forward, CallKind::Operate);
-        let answer = self.transport.call(&peer, lane, kind, messages::encode(&call), REACH_TIMEOUT).await;
-        answer.map(drop).map_err(|_| ChangeRefusal::Unsafe(format!("node {node} {}", Unfit::Silent)))
+        let response = self.transport.call(&peer, lane, kind, messages::encode(&call), REACH_TIMEOUT).await;
+        response.map(drop).map_err(|_| ChangeRefusal::Unsafe(format!("node {node} {}", Unfit::Silent)))
     }
 
     /// Checks the node that an operator specified, or else finds the best one.

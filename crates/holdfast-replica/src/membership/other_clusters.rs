@@ -16,7 +16,7 @@ use crate::apply::effects::Effects;
 use crate::membership::bootstrap::Bootstrap;
 use crate::network::limits::LOOKUP_TIMEOUT;
 use crate::network::{ClusterAncestry, Hello};
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{NodeId, PeerAddress, Runtime};
 use crate::runtime::watch::Watched;
@@ -111,13 +111,13 @@ impl<R: Runtime> OtherClusters<R> {
     }
 
     /// Rejects new holds in a single-node cluster while a listed node is running in another cluster.
-    pub(crate) fn check_grants(&self) -> Result<(), Unanswered> {
-        self.refusal().map_or(Ok(()), |why| Err(Unanswered::NoLeader(why)))
+    pub(crate) fn check_grants(&self) -> Result<(), RequestError> {
+        self.refusal().map_or(Ok(()), |why| Err(RequestError::NoLeader(why)))
     }
 
     fn refusal(&self) -> Option<String> {
-        let (node, answered) = (*self.rival.lock().expect("no holder panics"))?;
-        (answered + REFUSES_FOR > R::Instant::now()).then(|| {
+        let (node, responded) = (*self.rival.lock().expect("no holder panics"))?;
+        (responded + REFUSES_FOR > R::Instant::now()).then(|| {
             format!(
                 "split brain: this single-node cluster grants no new locks while node {node} from its \
                  --initial-cluster is running in another cluster; stop one of the clusters, or correct the \

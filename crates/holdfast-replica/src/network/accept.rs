@@ -10,7 +10,7 @@ use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
 use super::codes::lane_from_number;
-use super::handshake::{HandshakeError, Opening, Reply};
+use super::handshake::{HandshakeError, HandshakeRequest, HandshakeResponse};
 use super::identity::Hello;
 use super::limits::{HANDSHAKE_TIMEOUT, UNAUTHENTICATED_MAX};
 use super::peering::Peering;
@@ -93,21 +93,25 @@ async fn handshake(
     let body = stream.read_handshake().await.map_err(garbage)?;
     if let Err(refusal) = stream.check_mode(peering.tls.as_ref()) {
         // The reply reveals no ids, but it shows `holdfast recover` that this node is alive.
-        let reply = Reply::Refused { code: refusal.reason as u8, text: refusal.text.clone(), ancestry: None };
+        let reply = HandshakeResponse::Refused {
+            code: refusal.reason as u8,
+            text: refusal.text.clone(),
+            ancestry: None,
+        };
         let _ = stream.send(&reply.encode()).await;
         return Err(refusal);
     }
     let ours = peering.identity.hello();
     match admit(peering, registry, &body, &ours).await {
         Ok((opening, version, lane, registration)) => {
-            let reply = Reply::Accepted { version, hello: ours.clone() };
+            let reply = HandshakeResponse::Accepted { version, hello: ours.clone() };
             set_options(stream.socket(), lane).map_err(|error| gone(&error))?;
             stream.send(&reply.encode()).await.map_err(|error| gone(&error))?;
             Ok(Accepted { stream, lane, ours, theirs: opening.hello, registration })
         }
         Err(refusal) => {
             let (code, text, ancestry) = (refusal.reason as u8, refusal.text.clone(), ours.ancestry());
-            let reply = Reply::Refused { code, text, ancestry };
+            let reply = HandshakeResponse::Refused { code, text, ancestry };
             let _ = stream.send(&reply.encode()).await; // Best effort.
             Err(refusal)
         }
@@ -119,8 +123,8 @@ async fn admit(
     registry: &Arc<ConnectionRegistry>,
     body: &[u8],
     ours: &Hello,
-) -> Result<(Opening, ClusterVersion, PeerLane, Registration), Refusal> {
-    let opening = Opening::decode(body).map_err(garbage)?;
+) -> Result<(HandshakeRequest, ClusterVersion, PeerLane, Registration), Refusal> {
+    let opening = HandshakeRequest::decode(body).map_err(garbage)?;
     let theirs = &opening.hello;
     let lane = lane_from_number(opening.lane).ok_or_else(|| {
         Refusal::new(

@@ -65,15 +65,15 @@ impl Transport for AddressBook {
         };
         let elsewhere = self.elsewhere.clone();
         async move {
-            let answer = call.await;
-            if let Err(CallError::NotSent(_)) = &answer {
+            let response = call.await;
+            if let Err(CallError::NotSent(_)) = &response {
                 let mut elsewhere = elsewhere.lock().expect("no holder panics");
                 match is_elsewhere {
                     true => elsewhere.remove(&key),
                     false => elsewhere.insert(key),
                 };
             }
-            answer
+            response
         }
         .boxed()
     }
@@ -95,11 +95,11 @@ mod tests {
             _: Bytes,
             _: Duration,
         ) -> BoxFuture<'static, Result<Bytes, CallError>> {
-            let answer = match to.addr == self.0 {
+            let response = match to.addr == self.0 {
                 true => Ok(Bytes::from(to.addr.clone())),
                 false => Err(CallError::NotSent("nobody is there".into())),
             };
-            std::future::ready(answer).boxed()
+            std::future::ready(response).boxed()
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 
 use super::codes::lane_number;
 use super::connect::connect_any;
-use super::handshake::{HandshakeError, Opening, Reply};
+use super::handshake::{HandshakeError, HandshakeRequest, HandshakeResponse};
 use super::identity::{ClusterAncestry, Hello};
 use super::last_known::addresses_of_member;
 use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, LOOKUP_SLOW_AFTER};
@@ -107,7 +107,7 @@ async fn secure(link: &Link, stream: TcpStream) -> Result<PeerStream, DialError>
 
 async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, DialError> {
     let identity = &link.peering.identity;
-    let opening = Opening {
+    let opening = HandshakeRequest {
         lane: lane_number(link.lane),
         to: link.to.node,
         connection: identity.next_connection(),
@@ -116,9 +116,9 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
     stream.send(&opening.encode()).await.map_err(DialError::Io)?;
     stream.certificate_accepted().await.map_err(DialError::Rejected)?;
     let body = stream.read_handshake().await.map_err(DialError::Handshake)?;
-    match Reply::decode(&body).map_err(DialError::Handshake)? {
-        // The peer may have heard of newer entries over another connection while the opening was on its way.
-        Reply::Refused { code, .. }
+    match HandshakeResponse::decode(&body).map_err(DialError::Handshake)? {
+        // The peer may have heard of newer entries over another connection while the handshake request was on its way.
+        HandshakeResponse::Refused { code, .. }
             if code == RefusalReason::LostEntries as u8
                 && identity.hello().last_index != opening.hello.last_index =>
         {
@@ -127,7 +127,7 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
                 "the log has grown during the handshake",
             )))
         }
-        Reply::Refused { code, mut text, ancestry } => {
+        HandshakeResponse::Refused { code, mut text, ancestry } => {
             // Older versions advise deleting the data directory first.
             if let Some(RefusalReason::OlderCopy | RefusalReason::LostEntries) =
                 RefusalReason::from_number(code)
@@ -136,7 +136,7 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
             }
             Err(DialError::Refused { code, text, ancestry })
         }
-        Reply::Accepted { version, hello: theirs } => {
+        HandshakeResponse::Accepted { version, hello: theirs } => {
             let ours = opening.hello;
             examine(link, version, &ours, &theirs).map_err(DialError::Rejected)?;
             Ok(Connection { stream, ours, theirs })

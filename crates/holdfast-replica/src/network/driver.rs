@@ -61,7 +61,7 @@ async fn run_connection(link: &Link, connection: Connection) -> End {
     let (read, write) = stream.into_split();
     let reader = FrameReader::new(read, link.lane, link.peering.stats());
     tokio::select! {
-        end = read_answers(link, reader) => end,
+        end = read_responses(link, reader) => end,
         end = write_requests(link, write) => end,
         () = link.silence() => End::Silent,
         () = link.peering.identity.needs_new_handshake(ours.cluster, theirs.cluster) => End::JoinedCluster,
@@ -92,14 +92,14 @@ pub(super) fn recycle(out: &mut BytesMut) {
     out.clear();
 }
 
-async fn read_answers(link: &Link, mut reader: FrameReader) -> End {
+async fn read_responses(link: &Link, mut reader: FrameReader) -> End {
     loop {
         let frame = match reader.next().await {
             Ok(frame) => frame,
             Err(error) => return End::Read(error),
         };
         match frame.role {
-            FrameRole::Answer => link.deliver(frame.id, Ok(frame.body)),
+            FrameRole::CommandOutput => link.deliver(frame.id, Ok(frame.body)),
             FrameRole::Failure => link.deliver(frame.id, Err(failure(&frame))),
             FrameRole::Request => return End::Read(ReadError::Frame(FrameError::Direction)),
         }
@@ -108,7 +108,7 @@ async fn read_answers(link: &Link, mut reader: FrameReader) -> End {
 
 /// The body of a failure frame is an error message.
 fn failure(frame: &Frame) -> CallError {
-    CallError::NoAnswer(String::from_utf8_lossy(&frame.body).into_owned())
+    CallError::NoResponse(String::from_utf8_lossy(&frame.body).into_owned())
 }
 
 fn ended(link: &Link, end: &End) {

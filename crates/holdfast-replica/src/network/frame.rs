@@ -13,7 +13,7 @@ const CHECKED_LEN: usize = 14;
 /// Bodies up to this length are copied out of the read buffer, so that a small one does not keep all of it alive.
 const COPY_LEN_MAX: usize = 16 * 1024;
 
-const FLAG_ANSWER: u8 = 1;
+const FLAG_RESPONSE: u8 = 1;
 const FLAG_FAILURE: u8 = 2;
 
 /// The type of a frame.
@@ -22,7 +22,7 @@ pub enum FrameRole {
     /// A request.
     Request,
     /// The response to the request with the same id.
-    Answer,
+    CommandOutput,
     /// Reports that the request with the same id was not handled, or that its response could not be sent.
     Failure,
 }
@@ -31,13 +31,13 @@ impl FrameRole {
     fn flags(self) -> u8 {
         match self {
             Self::Request => 0,
-            Self::Answer => FLAG_ANSWER,
-            Self::Failure => FLAG_ANSWER | FLAG_FAILURE,
+            Self::CommandOutput => FLAG_RESPONSE,
+            Self::Failure => FLAG_RESPONSE | FLAG_FAILURE,
         }
     }
 
     fn from_flags(flags: u8) -> Option<Self> {
-        [Self::Request, Self::Answer, Self::Failure].into_iter().find(|role| role.flags() == flags)
+        [Self::Request, Self::CommandOutput, Self::Failure].into_iter().find(|role| role.flags() == flags)
     }
 }
 

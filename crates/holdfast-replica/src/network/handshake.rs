@@ -14,7 +14,7 @@ use crate::runtime::env::NodeId;
 /// The first bytes in both directions. The CRLF detects line-ending translation.
 pub const MAGIC: [u8; 8] = *b"HFPEER\r\n";
 
-const TYPE_OPENING: u8 = 1;
+const TYPE_REQUEST: u8 = 1;
 const TYPE_REPLY: u8 = 2;
 const CODE_ACCEPTED: u8 = 0;
 const CHECKSUM_LEN: usize = 4;
@@ -50,7 +50,7 @@ impl From<TryGetError> for HandshakeError {
 
 /// The first handshake message, sent by the connecting node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Opening {
+pub struct HandshakeRequest {
     /// Number of the lane that the connection is for.
     pub lane: u8,
     /// The node that the sender wants to reach.
@@ -61,11 +61,11 @@ pub struct Opening {
     pub hello: Hello,
 }
 
-impl Opening {
+impl HandshakeRequest {
     /// The bytes on the wire.
     pub fn encode(&self) -> Bytes {
         envelope(|body| {
-            body.put_u8(TYPE_OPENING);
+            body.put_u8(TYPE_REQUEST);
             body.put_u8(self.lane);
             body.put_u64_le(self.to);
             body.put_u64_le(self.connection);
@@ -76,7 +76,7 @@ impl Opening {
 
     /// Reads the body of a handshake.
     pub fn decode(mut body: &[u8]) -> Result<Self, HandshakeError> {
-        expect_type(&mut body, TYPE_OPENING)?;
+        expect_type(&mut body, TYPE_REQUEST)?;
         let lane = body.try_get_u8()?;
         let to = body.try_get_u64_le()?;
         let connection = body.try_get_u64_le()?;
@@ -86,9 +86,9 @@ impl Opening {
     }
 }
 
-/// The listener's response to an [`Opening`].
+/// The listener's response to an [`HandshakeRequest`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Reply {
+pub enum HandshakeResponse {
     /// Frames may follow.
     Accepted {
         /// The negotiated protocol version.
@@ -107,7 +107,7 @@ pub enum Reply {
     },
 }
 
-impl Reply {
+impl HandshakeResponse {
     /// Encodes the reply. A message over [`REFUSAL_TEXT_LEN_MAX`] bytes is truncated.
     pub fn encode(&self) -> Bytes {
         envelope(|body| {

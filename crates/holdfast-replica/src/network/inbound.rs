@@ -74,7 +74,7 @@ impl InboundConnection {
             (counters.connected(), (lane == PeerLane::Consensus).then(|| counters.incoming_consensus()));
         let certificate_invalid = stream.certificate_invalid();
         let (read, write) = stream.into_split();
-        let (answers, written) = unbounded_channel();
+        let (responses, written) = unbounded_channel();
         let mut dispatcher = Dispatcher {
             service,
             from: theirs.node,
@@ -83,9 +83,9 @@ impl InboundConnection {
             tasks: JoinSet::new(),
         };
         let reader = FrameReader::new(read, lane, peering.stats());
-        let mut writer = pin!(write_answers(written, write, stats));
+        let mut writer = pin!(write_responses(written, write, stats));
         let end = tokio::select! {
-            end = dispatcher.take_requests(reader, answers) => end,
+            end = dispatcher.take_requests(reader, responses) => end,
             error = &mut writer => End::from_writer(error),
             () = registration.evicted() => End::Replaced,
             () = peering.identity.needs_new_handshake(ours.cluster, theirs.cluster) => End::JoinedCluster,
@@ -137,7 +137,7 @@ struct Outgoing {
 }
 
 impl Dispatcher {
-    async fn take_requests(&mut self, mut reader: FrameReader, answers: UnboundedSender<Outgoing>) -> End {
+    async fn take_requests(&mut self, mut reader: FrameReader, responses: UnboundedSender<Outgoing>) -> End {
         loop {
             let frame = tokio::select! {
                 Some(ended) = self.tasks.join_next() => match ended {
@@ -147,7 +147,7 @@ impl Dispatcher {
                 frame = reader.next() => frame,
             };
             match frame {
-                Ok(frame) if frame.role == FrameRole::Request => self.take(frame, &answers).await,
+                Ok(frame) if frame.role == FrameRole::Request => self.take(frame, &responses).await,
                 Ok(_) => return End::Read(ReadError::Frame(FrameError::Direction)),
                 Err(error) => return End::Read(error),
             }
@@ -155,7 +155,7 @@ impl Dispatcher {
     }
 
     /// Hands one request to the service once there is room for it.
-    async fn take(&mut self, request: Frame, answers: &UnboundedSender<Outgoing>) {
+    async fn take(&mut self, request: Frame, responses: &UnboundedSender<Outgoing>) {
         let share = self.capacity.clone().acquire_many_owned(weight(&request)).await;
         let share = share.expect("the semaphore is never closed");
         let (id, kind, lane) = (request.id, request.kind, self.lane);
@@ -163,18 +163,18 @@ impl Dispatcher {
         let is_allowed = |call: &CallKind| lane != PeerLane::Inquiry || *call == CallKind::Introduce;
         let Some(call) = kind_from_number(kind).filter(is_allowed) else {
             let frame = failure(id, kind, format!("request kind {kind} is unknown to this node"));
-            let _ = answers.send(Outgoing { frame, _share: share }); // The writer has ended with the connection.
+            let _ = responses.send(Outgoing { frame, _share: share }); // The writer has ended with the connection.
             return;
         };
         let mut serving = self.service.serve(self.from, call, request.body);
         if let Some(body) = poll_once(&mut serving).await {
-            let _ = answers.send(Outgoing { frame: answer(id, kind, lane, body), _share: share });
+            let _ = responses.send(Outgoing { frame: response(id, kind, lane, body), _share: share });
             return;
         }
-        let answers = answers.clone();
+        let responses = responses.clone();
         self.tasks.spawn(async move {
-            let frame = answer(id, kind, lane, serving.await);
-            let _ = answers.send(Outgoing { frame, _share: share });
+            let frame = response(id, kind, lane, serving.await);
+            let _ = responses.send(Outgoing { frame, _share: share });
         });
     }
 
@@ -200,12 +200,12 @@ async fn poll_once(serving: &mut BoxFuture<'static, Bytes>) -> Option<Bytes> {
     unconstrained(first).await
 }
 
-fn answer(id: u64, kind: u8, lane: PeerLane, body: Bytes) -> Frame {
+fn response(id: u64, kind: u8, lane: PeerLane, body: Bytes) -> Frame {
     let (len, len_max) = (body.len(), body_len_max(lane));
     if len > len_max {
         return failure(id, kind, format!("a response of {len} bytes is over the limit of {len_max}"));
     }
-    Frame { id, kind, role: FrameRole::Answer, body }
+    Frame { id, kind, role: FrameRole::CommandOutput, body }
 }
 
 fn failure(id: u64, kind: u8, text: String) -> Frame {
@@ -213,17 +213,17 @@ fn failure(id: u64, kind: u8, text: String) -> Frame {
 }
 
 /// Writes replies in batches until the channel closes.
-async fn write_answers(
-    mut answers: UnboundedReceiver<Outgoing>,
+async fn write_responses(
+    mut responses: UnboundedReceiver<Outgoing>,
     mut half: WriteHalf,
     stats: &LaneStats,
 ) -> io::Result<()> {
     let (mut out, mut batch) = (BytesMut::new(), Vec::new());
-    while let Some(first) = answers.recv().await {
+    while let Some(first) = responses.recv().await {
         batch.push(first);
         frame::encode(&batch[0].frame, &mut out);
         while out.len() < BATCH_BYTES
-            && let Ok(next) = answers.try_recv()
+            && let Ok(next) = responses.try_recv()
         {
             frame::encode(&next.frame, &mut out);
             batch.push(next);

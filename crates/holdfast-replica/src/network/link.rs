@@ -93,9 +93,9 @@ impl Link {
             let text = format!("a body of {} bytes is over the limit of {len_max}", body.len());
             return Err(CallError::NotSent(text));
         }
-        let (id, answer) = self.inner().enqueue(kind, body, timeout)?;
+        let (id, response) = self.inner().enqueue(kind, body, timeout)?;
         self.wake.notify_one();
-        Ok(PendingCall { link: self.clone(), id, answer })
+        Ok(PendingCall { link: self.clone(), id, response })
     }
 
     /// Waits until there is something to write. False if the link was closed.
@@ -140,7 +140,7 @@ impl Link {
     }
 
     /// Passes a response to its caller, or drops it if the caller has stopped waiting.
-    pub(super) fn deliver(&self, id: u64, answer: Result<Bytes, CallError>) {
+    pub(super) fn deliver(&self, id: u64, response: Result<Bytes, CallError>) {
         let call = {
             let mut inner = self.inner();
             inner.was_useful = true;
@@ -154,7 +154,7 @@ impl Link {
             if self.lane == PeerLane::Consensus {
                 self.counters.round_trips.count_span(call.since.elapsed());
             }
-            let _ = call.waiter.send(answer);
+            let _ = call.waiter.send(response);
         }
     }
 
@@ -199,7 +199,7 @@ impl Inner {
         kind: CallKind,
         body: Bytes,
         timeout: Duration,
-    ) -> Result<(u64, Answer), CallError> {
+    ) -> Result<(u64, PendingResponse), CallError> {
         match &self.phase {
             Phase::Open => {}
             Phase::Closed { reason } => return Err(CallError::NotSent(reason.clone())),
@@ -215,9 +215,9 @@ impl Inner {
         self.next_id += 1;
         self.queued_bytes += body.len();
         self.queue.push_back(Frame { id, kind: kind as u8, role: FrameRole::Request, body });
-        let (waiter, answer) = oneshot::channel();
+        let (waiter, response) = oneshot::channel();
         self.calls.insert(id, InFlightCall { waiter, is_sent: false, since: Instant::now(), timeout });
-        Ok((id, answer))
+        Ok((id, response))
     }
 
     /// The next request whose caller has not given up, marked as sent.
@@ -248,13 +248,13 @@ impl Inner {
         self.queue.clear();
         self.queued_bytes = 0;
         for call in std::mem::take(&mut self.calls).into_values() {
-            let error = if call.is_sent { CallError::NoAnswer } else { CallError::NotSent };
+            let error = if call.is_sent { CallError::NoResponse } else { CallError::NotSent };
             let _ = call.waiter.send(Err(error(reason.to_owned())));
         }
     }
 }
 
-type Answer = oneshot::Receiver<Result<Bytes, CallError>>;
+type PendingResponse = oneshot::Receiver<Result<Bytes, CallError>>;
 
 /// A call that waits for its reply.
 ///
@@ -262,23 +262,24 @@ type Answer = oneshot::Receiver<Result<Bytes, CallError>>;
 pub(super) struct PendingCall {
     link: Arc<Link>,
     id: u64,
-    answer: Answer,
+    response: PendingResponse,
 }
 
 impl PendingCall {
     /// Waits for the answer until the deadline. A request that is still queued then is never sent.
-    pub(super) async fn answer(mut self, deadline: Instant) -> Result<Bytes, CallError> {
-        if let Ok(answer) = timeout_at(deadline, &mut self.answer).await {
-            return answer.unwrap_or_else(|_| Err(CallError::NoAnswer("the link was dropped".to_owned())));
+    pub(super) async fn response(mut self, deadline: Instant) -> Result<Bytes, CallError> {
+        if let Ok(response) = timeout_at(deadline, &mut self.response).await {
+            return response
+                .unwrap_or_else(|_| Err(CallError::NoResponse("the link was dropped".to_owned())));
         }
         let withdrawn = self.link.inner().calls.remove(&self.id);
         match withdrawn {
-            Some(call) if call.is_sent => Err(CallError::NoAnswer("timed out".to_owned())),
+            Some(call) if call.is_sent => Err(CallError::NoResponse("timed out".to_owned())),
             Some(_) => Err(CallError::NotSent("timed out in the queue".to_owned())),
             // The driver has removed the call and is about to send the reply.
-            None => {
-                (&mut self.answer).await.unwrap_or_else(|_| Err(CallError::NoAnswer("timed out".to_owned())))
-            }
+            None => (&mut self.response)
+                .await
+                .unwrap_or_else(|_| Err(CallError::NoResponse("timed out".to_owned()))),
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use holdfast_core::{
-    Answer, ClusterTime, EncodedOp, Fence, LockName, Outcome, Slots, StorageId, VersionRange, format_ms,
+    ClusterTime, CommandOutput, EncodedOp, Fence, LockName, Outcome, Slots, StorageId, VersionRange,
+    format_ms,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -25,7 +26,7 @@ pub(crate) enum Forwarded {
     /// The command may have been applied.
     Unknown,
     /// From version 3 on, in place of `Done` for a grant that has slots.
-    DoneWithSlots(Answer, Vec<(Fence, Slots)>),
+    DoneWithSlots(CommandOutput, Vec<(Fence, Slots)>),
 }
 
 /// One result for each command of the call.

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use super::codes::lane_number;
-use super::handshake::{HandshakeError, Opening, Reply, read_handshake};
+use super::handshake::{HandshakeError, HandshakeRequest, HandshakeResponse, read_handshake};
 use super::identity::Hello;
 use super::refusal::RefusalReason;
 use super::resolver::{LookupError, Resolver};
@@ -39,9 +39,9 @@ pub(crate) struct ProbeTarget {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SignOfLife {
     /// The node responds, and has its registered data directory.
-    Answers,
+    Responds,
     /// A node with this id responds, but has a different data directory.
-    OtherFolder,
+    OtherDirectory,
     /// The address accepts connections but does not respond. The process may be frozen.
     Silent,
 }
@@ -59,8 +59,8 @@ impl fmt::Display for ProbeResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PeerAddress { node, addr } = &self.peer;
         match self.sign {
-            SignOfLife::Answers => write!(f, "node {node} responds at {addr}"),
-            SignOfLife::OtherFolder => {
+            SignOfLife::Responds => write!(f, "node {node} responds at {addr}"),
+            SignOfLife::OtherDirectory => {
                 write!(f, "node {node} responds at {addr}, with another data directory")
             }
             SignOfLife::Silent => {
@@ -122,8 +122,11 @@ pub(crate) fn probe_directly(
     target: &ProbeTarget,
     node: &Peering,
 ) -> Option<ProbeResult> {
-    let reply = Reply::Accepted { version: ClusterVersion::FIRST, hello: node.identity.hello() };
-    Some(ProbeResult { peer: target.peer.clone(), sign: ProbeReply::Reply(reply).meaning(target, cluster)? })
+    let reply = HandshakeResponse::Accepted { version: ClusterVersion::FIRST, hello: node.identity.hello() };
+    Some(ProbeResult {
+        peer: target.peer.clone(),
+        sign: ProbeReply::HandshakeResponse(reply).meaning(target, cluster)?,
+    })
 }
 
 async fn probe(
@@ -135,7 +138,9 @@ async fn probe(
 ) -> Option<SignOfLife> {
     let inquiry = Hello { node: from, ..hello() };
     match exchange(target, address, PeerLane::Inquiry, inquiry, until).await? {
-        ProbeReply::Reply(Reply::Refused { code, .. }) if code == RefusalReason::Lane as u8 => {
+        ProbeReply::HandshakeResponse(HandshakeResponse::Refused { code, .. })
+            if code == RefusalReason::Lane as u8 =>
+        {
             let storage = target.storage.unwrap_or_default();
             let as_itself = Hello { node: target.peer.node, storage, ..hello() };
             exchange(target, address, PeerLane::Consensus, as_itself, until).await?.meaning(target, cluster)
@@ -146,7 +151,7 @@ async fn probe(
 
 /// The response to a probe.
 enum ProbeReply {
-    Reply(Reply),
+    HandshakeResponse(HandshakeResponse),
     /// The response has the right magic bytes but cannot be decoded. It may come from a later version.
     Unreadable,
     Nothing,
@@ -161,18 +166,18 @@ async fn exchange(
     until: Instant,
 ) -> Option<ProbeReply> {
     let mut stream = timeout_at(until, TcpStream::connect(address)).await.ok()?.ok()?;
-    let opening = Opening { lane: lane_number(lane), to: target.peer.node, connection: 0, hello };
-    let answer = async {
+    let opening = HandshakeRequest { lane: lane_number(lane), to: target.peer.node, connection: 0, hello };
+    let response = async {
         stream.write_all(&opening.encode()).await.ok()?;
-        match read_handshake(&mut stream).await.and_then(|body| Reply::decode(&body)) {
-            Ok(reply) => Some(ProbeReply::Reply(reply)),
+        match read_handshake(&mut stream).await.and_then(|body| HandshakeResponse::decode(&body)) {
+            Ok(reply) => Some(ProbeReply::HandshakeResponse(reply)),
             Err(HandshakeError::TooLong(_) | HandshakeError::Checksum | HandshakeError::Malformed) => {
                 Some(ProbeReply::Unreadable)
             }
             Err(HandshakeError::Magic(_) | HandshakeError::Ended(_) | HandshakeError::Empty) => None,
         }
     };
-    timeout_at(until, answer).await.unwrap_or(Some(ProbeReply::Nothing))
+    timeout_at(until, response).await.unwrap_or(Some(ProbeReply::Nothing))
 }
 
 /// The probe's identity. No real node has boot number 0, so peers cannot mistake the probe for a new boot.
@@ -189,8 +194,8 @@ impl ProbeReply {
     fn meaning(self, target: &ProbeTarget, cluster: Option<u128>) -> Option<SignOfLife> {
         match self {
             Self::Nothing => Some(SignOfLife::Silent),
-            Self::Unreadable => Some(SignOfLife::Answers),
-            Self::Reply(Reply::Accepted { hello, .. }) => {
+            Self::Unreadable => Some(SignOfLife::Responds),
+            Self::HandshakeResponse(HandshakeResponse::Accepted { hello, .. }) => {
                 // The machine may have been given to another cluster since.
                 let is_unrelated = hello.node != target.peer.node
                     || hello.cluster.is_some_and(|theirs| {
@@ -198,15 +203,17 @@ impl ProbeReply {
                     });
                 match target.storage.is_none_or(|storage| storage == hello.storage) {
                     _ if is_unrelated => None,
-                    true => Some(SignOfLife::Answers),
-                    false => Some(SignOfLife::OtherFolder),
+                    true => Some(SignOfLife::Responds),
+                    false => Some(SignOfLife::OtherDirectory),
                 }
             }
-            Self::Reply(Reply::Refused { code, .. }) => match RefusalReason::from_number(code) {
-                Some(RefusalReason::OtherNode) => None,
-                Some(RefusalReason::OtherStorage) => Some(SignOfLife::OtherFolder),
-                _ => Some(SignOfLife::Answers),
-            },
+            Self::HandshakeResponse(HandshakeResponse::Refused { code, .. }) => {
+                match RefusalReason::from_number(code) {
+                    Some(RefusalReason::OtherNode) => None,
+                    Some(RefusalReason::OtherStorage) => Some(SignOfLife::OtherDirectory),
+                    _ => Some(SignOfLife::Responds),
+                }
+            }
         }
     }
 }
@@ -220,16 +227,16 @@ mod tests {
 
     const CLUSTER: u128 = 7;
 
-    /// A listener that reads the opening, sends `answer` and disconnects. It stays silent if `answer` is `None`.
-    async fn listener(answer: Option<Vec<u8>>) -> ProbeTarget {
+    /// A listener that reads the handshake request, sends `response` and disconnects. It stays silent if `response` is `None`.
+    async fn listener(response: Option<Vec<u8>>) -> ProbeTarget {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
             let mut opening = [0; 1];
             stream.read_exact(&mut opening).await.unwrap();
-            match answer {
-                Some(answer) => stream.write_all(&answer).await.unwrap(),
+            match response {
+                Some(response) => stream.write_all(&response).await.unwrap(),
                 None => std::future::pending().await,
             }
             stream.shutdown().await.unwrap();
@@ -238,18 +245,19 @@ mod tests {
         ProbeTarget { peer: PeerAddress { node: 2, addr }, storage: None }
     }
 
-    async fn sign(answer: Option<Vec<u8>>) -> Option<SignOfLife> {
-        probe_all(1, Some(CLUSTER), &[listener(answer).await]).await.0.first().map(|signs| signs.sign)
+    async fn sign(response: Option<Vec<u8>>) -> Option<SignOfLife> {
+        probe_all(1, Some(CLUSTER), &[listener(response).await]).await.0.first().map(|signs| signs.sign)
     }
 
     #[tokio::test]
     async fn any_peer_reply_is_a_sign_of_life_unless_from_another_node() {
-        let refused =
-            |code: u8| Some(Reply::Refused { code, text: "no".into(), ancestry: None }.encode().to_vec());
-        assert_eq!(sign(refused(RefusalReason::Itself as u8)).await, Some(SignOfLife::Answers));
-        assert_eq!(sign(refused(RefusalReason::OtherStorage as u8)).await, Some(SignOfLife::OtherFolder));
-        assert_eq!(sign(refused(RefusalReason::OtherCluster as u8)).await, Some(SignOfLife::Answers));
-        assert_eq!(sign(refused(200)).await, Some(SignOfLife::Answers), "a reason of a later version");
+        let refused = |code: u8| {
+            Some(HandshakeResponse::Refused { code, text: "no".into(), ancestry: None }.encode().to_vec())
+        };
+        assert_eq!(sign(refused(RefusalReason::Itself as u8)).await, Some(SignOfLife::Responds));
+        assert_eq!(sign(refused(RefusalReason::OtherStorage as u8)).await, Some(SignOfLife::OtherDirectory));
+        assert_eq!(sign(refused(RefusalReason::OtherCluster as u8)).await, Some(SignOfLife::Responds));
+        assert_eq!(sign(refused(200)).await, Some(SignOfLife::Responds), "a reason of a later version");
         assert_eq!(sign(refused(RefusalReason::OtherNode as u8)).await, None);
         assert_eq!(sign(Some(b"HTTP/1.1 400 Bad Request\r\n\r\n".to_vec())).await, None);
         assert_eq!(sign(Some(Vec::new())).await, None);
@@ -259,13 +267,13 @@ mod tests {
     async fn a_node_of_an_unrelated_cluster_is_no_sign_of_life() {
         let says = |hello: Hello| {
             let hello = Hello { node: 2, ..hello };
-            Some(Reply::Accepted { version: ClusterVersion::FIRST, hello }.encode().to_vec())
+            Some(HandshakeResponse::Accepted { version: ClusterVersion::FIRST, hello }.encode().to_vec())
         };
         let ours = Hello { cluster: Some(CLUSTER), ..hello() };
-        assert_eq!(sign(says(ours)).await, Some(SignOfLife::Answers));
-        assert_eq!(sign(says(hello())).await, Some(SignOfLife::Answers), "it may yet form a cluster");
+        assert_eq!(sign(says(ours)).await, Some(SignOfLife::Responds));
+        assert_eq!(sign(says(hello())).await, Some(SignOfLife::Responds), "it may yet form a cluster");
         let later = Hello { cluster: Some(8), ancestors: vec![CLUSTER], ..hello() };
-        assert_eq!(sign(says(later)).await, Some(SignOfLife::Answers), "it was recovered there");
+        assert_eq!(sign(says(later)).await, Some(SignOfLife::Responds), "it was recovered there");
         assert_eq!(sign(says(Hello { cluster: Some(9), ..hello() })).await, None);
     }
 

@@ -46,14 +46,14 @@ pub struct LaneStats {
     /// Calls that failed and cannot have reached the peer.
     pub calls_not_sent: Counter,
     /// Calls that failed and may have had an effect.
-    pub calls_no_answer: Counter,
+    pub calls_no_response: Counter,
 }
 
 impl LaneStats {
     pub(super) fn failed(&self, error: &CallError) {
         match error {
             CallError::NotSent(_) => self.calls_not_sent.add(1),
-            CallError::NoAnswer(_) => self.calls_no_answer.add(1),
+            CallError::NoResponse(_) => self.calls_no_response.add(1),
         }
     }
 }

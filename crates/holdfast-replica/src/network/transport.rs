@@ -90,11 +90,11 @@ impl Transport for TcpTransport {
         let pending = self.link(to, lane).and_then(|link| link.enqueue(kind, body, timeout));
         let stats = self.peering.stats();
         async move {
-            let answer = match pending {
-                Ok(pending) => pending.answer(deadline).await,
+            let response = match pending {
+                Ok(pending) => pending.response(deadline).await,
                 Err(error) => Err(error),
             };
-            answer.inspect_err(|error| stats.lane(lane).failed(error))
+            response.inspect_err(|error| stats.lane(lane).failed(error))
         }
         .boxed()
     }

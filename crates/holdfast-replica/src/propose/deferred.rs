@@ -7,7 +7,7 @@ use holdfast_core::{Op, Outcome};
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::propose::admission::Purpose;
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::propose::queue::Proposals;
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::{Leader, Leadership};
@@ -72,7 +72,7 @@ impl<R: Runtime> Deferred<R> {
 
     /// A client that crashes abandons all of its waits together. Admission control keeps that burst from delaying
     /// renewals.
-    async fn propose(&self) -> Result<Outcome, Unanswered> {
+    async fn propose(&self) -> Result<Outcome, RequestError> {
         let _under_way = self.proposals.admit(Purpose::Deferred, self.work, ADMISSION_TIMEOUT).await?;
         self.proposals.propose(&self.op, CALL_TIMEOUT).await
     }

@@ -28,8 +28,8 @@ use crate::propose::dispatcher::Dispatcher;
 use crate::propose::queue::{
     Mode, NO_LEADER_TIMEOUT, NOT_IN_TIME, Pending, ProposalStats, Proposals, QUEUE_LEN_MAX, Request,
 };
+use crate::raft::leader_state::LeaderState;
 use crate::raft::leadership::{Leader, Leadership};
-use crate::raft::leading::Leading;
 use crate::raft::state_machine::Raft;
 use crate::runtime::env::{PeerAddress, Runtime, Transport};
 use crate::runtime::metrics::Metrics;
@@ -203,7 +203,7 @@ impl<R: Runtime> Driver<R> {
         }
     }
 
-    async fn propose_batch(&mut self, leading: Leading<R>) {
+    async fn propose_batch(&mut self, leading: LeaderState<R>) {
         // A partitioned leader's batches stay in flight until it hears of a new leader.
         if !self.policy.wait_for_turn(Destination::Log, self.backlog.len(), POLL_EVERY).await {
             return;

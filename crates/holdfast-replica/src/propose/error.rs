@@ -7,7 +7,7 @@ use crate::runtime::overload::Overload;
 
 /// Why a call got no outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Unanswered {
+pub enum RequestError {
     /// No leader is available. The request had no effect, and is safe to retry.
     #[error("no leader is available: {0}")]
     NoLeader(String),
@@ -33,7 +33,7 @@ pub enum Unanswered {
     Overloaded(Overload),
 }
 
-impl Unanswered {
+impl RequestError {
     /// Creates an overload error, and counts it in the metrics.
     pub(crate) fn overloaded(overload: Overload, metrics: &Metrics) -> Self {
         metrics.count_overload(overload);
@@ -49,5 +49,5 @@ pub enum CallFailure {
     Rejected(#[from] Rejection),
     /// The command got no outcome from the state machine.
     #[error(transparent)]
-    Unanswered(#[from] Unanswered),
+    RequestError(#[from] RequestError),
 }

@@ -12,20 +12,20 @@
 
 use std::time::Duration;
 
-use holdfast_core::{Answer, Outcome, Rejection};
+use holdfast_core::{CommandOutput, Outcome, Rejection};
 use openraft_rt::{Instant as _, Select2};
 use tokio::sync::oneshot;
 
 use crate::network::messages::{self, Forwarded, ProposeCall, ProposeReply};
 use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::{Dispatcher, Effect};
-use crate::propose::error::Unanswered;
-use crate::propose::queue::{NOT_IN_TIME, Pending, Reply, set_sent_to, within_deadlines};
+use crate::propose::error::RequestError;
+use crate::propose::queue::{NOT_IN_TIME, Pending, ProposalResult, set_sent_to, within_deadlines};
 use crate::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::metrics::ForwardOutcome;
 
 /// Limits the multi-lock outcomes in one reply, so that it fits into a frame.
-const LONG_ANSWERS_BYTES_MAX: usize = 2 << 20;
+const LONG_RESPONSES_BYTES_MAX: usize = 2 << 20;
 
 impl<R: Runtime> Dispatcher<R> {
     pub(super) async fn forward(self, leader: PeerAddress, mut batch: Vec<Pending<R>>, slot: Slot<R>) {
@@ -38,52 +38,52 @@ impl<R: Runtime> Dispatcher<R> {
             ops: batch.iter().map(|pending| pending.op.clone()).collect(),
         };
         let body = messages::encode(&call);
-        let answer = self.transport.call(&leader, PeerLane::Forward, CallKind::Propose, body, timeout);
-        let answer = async {
-            match R::select2(answer, self.leadership.changes_from(&leader)).await {
-                Select2::First(answer) => answer,
-                Select2::Second(()) => Err(CallError::NoAnswer("the leader has changed".into())),
+        let response = self.transport.call(&leader, PeerLane::Forward, CallKind::Propose, body, timeout);
+        let response = async {
+            match R::select2(response, self.leadership.changes_from(&leader)).await {
+                Select2::First(response) => response,
+                Select2::Second(()) => Err(CallError::NoResponse("the leader has changed".into())),
             }
         };
-        let answer = within_deadlines(&mut batch, answer).await;
+        let response = within_deadlines(&mut batch, response).await;
         drop(slot);
-        match answer.unwrap_or(Err(CallError::NoAnswer(NOT_IN_TIME.into()))) {
+        match response.unwrap_or(Err(CallError::NoResponse(NOT_IN_TIME.into()))) {
             Ok(bytes) => self.complete_forwarded(batch, messages::decode(&bytes)),
             Err(CallError::NotSent(_)) => {
                 self.metrics.count_forwarded(ForwardOutcome::NotSent, batch.len());
                 self.retry_after_pause(batch, Effect::None).await;
             }
-            Err(CallError::NoAnswer(_)) => {
-                self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
+            Err(CallError::NoResponse(_)) => {
+                self.metrics.count_forwarded(ForwardOutcome::NoResponse, batch.len());
                 self.retry_after_pause(batch, Effect::Possible).await;
             }
         }
     }
 
     fn complete_forwarded(&self, batch: Vec<Pending<R>>, reply: Option<ProposeReply>) {
-        let Some(ProposeReply(answers)) = reply.filter(|reply| reply.0.len() == batch.len()) else {
-            self.metrics.count_forwarded(ForwardOutcome::NoAnswer, batch.len());
+        let Some(ProposeReply(responses)) = reply.filter(|reply| reply.0.len() == batch.len()) else {
+            self.metrics.count_forwarded(ForwardOutcome::NoResponse, batch.len());
             return self.retry(batch, Effect::Possible);
         };
         let all = batch.len();
         let now = R::Instant::now();
         let mut untouched = Vec::new();
         let mut unknown = Vec::new();
-        for (pending, answer) in batch.into_iter().zip(answers) {
+        for (pending, response) in batch.into_iter().zip(responses) {
             let done = |pending: Pending<R>, outcome| {
                 self.metrics.forwarded.count_span(now - pending.since);
-                pending.answer(outcome);
+                pending.respond(outcome);
             };
-            match answer {
+            match response {
                 Forwarded::Done(outcome) => done(pending, outcome),
-                Forwarded::DoneWithSlots(answer, slots) => done(pending, Ok(answer.with_slots(slots))),
+                Forwarded::DoneWithSlots(response, slots) => done(pending, Ok(response.with_slots(slots))),
                 Forwarded::NoEffect => untouched.push(pending),
                 Forwarded::Unknown => unknown.push(pending),
             }
         }
         self.metrics.count_forwarded(ForwardOutcome::NoEffect, untouched.len());
-        self.metrics.count_forwarded(ForwardOutcome::NoAnswer, unknown.len());
-        self.metrics.count_forwarded(ForwardOutcome::Answered, all - untouched.len() - unknown.len());
+        self.metrics.count_forwarded(ForwardOutcome::NoResponse, unknown.len());
+        self.metrics.count_forwarded(ForwardOutcome::Responded, all - untouched.len() - unknown.len());
         if !unknown.is_empty() {
             self.retry(unknown, Effect::Possible);
         }
@@ -96,40 +96,42 @@ impl<R: Runtime> Dispatcher<R> {
 
 /// The leader's side: waits for the outcomes of forwarded commands.
 pub(crate) async fn collect<R: Runtime>(
-    replies: Vec<Result<oneshot::Receiver<Reply<R>>, Unanswered>>,
+    replies: Vec<Result<oneshot::Receiver<ProposalResult<R>>, RequestError>>,
 ) -> ProposeReply {
-    let mut answers = Vec::with_capacity(replies.len());
-    let mut left = LONG_ANSWERS_BYTES_MAX;
+    let mut responses = Vec::with_capacity(replies.len());
+    let mut left = LONG_RESPONSES_BYTES_MAX;
     for enqueued in replies {
-        answers.push(match enqueued {
-            Ok(reply) => reply.await.map_or(Forwarded::Unknown, |reply| answer_of(reply, &mut left)),
+        responses.push(match enqueued {
+            Ok(reply) => reply.await.map_or(Forwarded::Unknown, |reply| response_of(reply, &mut left)),
             Err(_) => Forwarded::NoEffect,
         });
     }
-    ProposeReply(answers)
+    ProposeReply(responses)
 }
 
-fn answer_of<R: Runtime>(reply: Reply<R>, left: &mut usize) -> Forwarded {
+fn response_of<R: Runtime>(reply: ProposalResult<R>, left: &mut usize) -> Forwarded {
     match reply.outcome {
         // An earlier proposal may have been applied. `Unknown` tells the follower so, and makes it retry.
-        Ok(Ok(answer)) if reply.is_repeated && depends_on_repetition(&answer) => Forwarded::Unknown,
+        Ok(Ok(response)) if reply.is_repeated && depends_on_repetition(&response) => Forwarded::Unknown,
         Ok(outcome) => reply_within(left, outcome),
-        Err(Unanswered::UnknownOutcome(_)) => Forwarded::Unknown,
+        Err(RequestError::UnknownOutcome(_)) => Forwarded::Unknown,
         Err(_) => Forwarded::NoEffect,
     }
 }
 
 /// Reports an outcome that does not fit as unknown. The follower then retries the command.
 fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
-    let slots = outcome.as_ref().map(Answer::slots).unwrap_or_default();
+    let slots = outcome.as_ref().map(CommandOutput::slots).unwrap_or_default();
     let is_long = !slots.is_empty()
         || matches!(
             outcome,
-            Ok(Answer::GrantedMany(_) | Answer::ReleasedMany { .. } | Answer::SessionWithForced(..))
+            Ok(CommandOutput::GrantedMany(_)
+                | CommandOutput::ReleasedMany { .. }
+                | CommandOutput::SessionWithForced(..))
                 | Err(Rejection::Deadlock { .. })
         );
     let reply = match outcome {
-        Ok(answer) if !slots.is_empty() => Forwarded::DoneWithSlots(answer, slots),
+        Ok(response) if !slots.is_empty() => Forwarded::DoneWithSlots(response, slots),
         outcome => Forwarded::Done(outcome),
     };
     let len = if is_long { messages::encode(&reply).len() } else { 0 };
@@ -143,8 +145,8 @@ fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
 }
 
 /// Whether the caller handles this answer differently if the command was proposed more than once.
-fn depends_on_repetition(answer: &Answer) -> bool {
-    answer.is_duplicate() || matches!(answer, Answer::Queued { .. })
+fn depends_on_repetition(response: &CommandOutput) -> bool {
+    response.is_duplicate() || matches!(response, CommandOutput::Queued { .. })
 }
 
 #[cfg(test)]
@@ -165,23 +167,26 @@ mod tests {
                 max_left_ms: None,
                 slots,
             };
-            messages::encode(&reply_within(&mut { LONG_ANSWERS_BYTES_MAX }, Ok(Answer::Granted(grant))))
+            messages::encode(&reply_within(
+                &mut { LONG_RESPONSES_BYTES_MAX },
+                Ok(CommandOutput::Granted(grant)),
+            ))
         };
         let plain = encoded(Slots::NONE);
-        let (done_and_ok, answer) = plain.split_at(2);
+        let (done_and_ok, response) = plain.split_at(2);
         assert_eq!(done_and_ok, [0, 0]);
         // One hold, with fence 7 and the range from 2 to 4.
-        assert_eq!(encoded([2, 3].into_iter().collect()), [&[3], answer, &[1, 7, 1, 2, 4]].concat());
+        assert_eq!(encoded([2, 3].into_iter().collect()), [&[3], response, &[1, 7, 1, 2, 4]].concat());
     }
 
     #[test]
     fn long_forwarded_responses_are_limited_by_a_byte_budget() {
         let cycle = vec![LockName::new(&"x".repeat(LockName::LEN_MAX)).unwrap(); 1_024];
         let outcome = Err(Rejection::Deadlock { cycle });
-        let mut left = LONG_ANSWERS_BYTES_MAX;
+        let mut left = LONG_RESPONSES_BYTES_MAX;
         let is_told = |left: &mut usize| matches!(reply_within(left, outcome.clone()), Forwarded::Done(_));
         let reply = (0..100).filter(|_| is_told(&mut left)).count();
         assert!((1..10).contains(&reply), "{reply}");
-        assert!(matches!(reply_within(&mut left, Ok(Answer::Done)), Forwarded::Done(_)));
+        assert!(matches!(reply_within(&mut left, Ok(CommandOutput::Done)), Forwarded::Done(_)));
     }
 }

@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use crate::apply::effects::Effects;
 use crate::propose::admission::{Admission, Purpose};
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::overload::Overload;
@@ -51,7 +51,7 @@ pub(crate) struct Pending<R: Runtime> {
     pub(super) may_have_effect: bool,
     sent_to: Option<SentTo<R>>,
     /// `None` once the reply has been sent.
-    reply: Option<oneshot::Sender<Reply<R>>>,
+    reply: Option<oneshot::Sender<ProposalResult<R>>>,
 }
 
 /// When and where a command was last sent.
@@ -61,8 +61,8 @@ pub(super) struct SentTo<R: Runtime> {
     to: Option<NodeId>,
 }
 
-pub(crate) struct Reply<R: Runtime> {
-    pub(crate) outcome: Result<Outcome, Unanswered>,
+pub(crate) struct ProposalResult<R: Runtime> {
+    pub(crate) outcome: Result<Outcome, RequestError>,
     /// Whether an earlier proposal of the command may have been applied.
     pub(crate) is_repeated: bool,
     sent_to: Option<SentTo<R>>,
@@ -80,23 +80,24 @@ impl<R: Runtime> Pending<R> {
         is_flagged || self.reply.as_ref().is_some_and(oneshot::Sender::is_closed)
     }
 
-    pub(super) fn answer(mut self, outcome: Outcome) {
+    pub(super) fn respond(mut self, outcome: Outcome) {
         self.send_reply(Ok(outcome));
     }
 
     /// Fails the command. The outcome is unknown if a try may have had an effect.
     pub(super) fn fail(mut self, why: &str) {
-        let unanswered = if self.may_have_effect {
-            Unanswered::UnknownOutcome(why.to_owned())
+        let request_error = if self.may_have_effect {
+            RequestError::UnknownOutcome(why.to_owned())
         } else {
-            Unanswered::NoLeader(why.to_owned())
+            RequestError::NoLeader(why.to_owned())
         };
-        self.send_reply(Err(unanswered));
+        self.send_reply(Err(request_error));
     }
 
-    fn send_reply(&mut self, outcome: Result<Outcome, Unanswered>) {
+    fn send_reply(&mut self, outcome: Result<Outcome, RequestError>) {
         if let Some(sender) = self.reply.take() {
-            let reply = Reply { outcome, is_repeated: self.may_have_effect, sent_to: self.sent_to.take() };
+            let reply =
+                ProposalResult { outcome, is_repeated: self.may_have_effect, sent_to: self.sent_to.take() };
             let _ = sender.send(reply);
         }
     }
@@ -120,7 +121,7 @@ pub(super) async fn within_deadlines<R: Runtime, T: Send>(
             return Some(result);
         }
         for late in commands.iter_mut().filter(|command| command.deadline <= next) {
-            late.send_reply(Err(Unanswered::UnknownOutcome(NOT_IN_TIME.to_owned())));
+            late.send_reply(Err(RequestError::UnknownOutcome(NOT_IN_TIME.to_owned())));
         }
     }
 }
@@ -174,13 +175,13 @@ impl<R: Runtime> Proposals<R> {
         purpose: Purpose,
         work: u64,
         timeout: Duration,
-    ) -> Result<OwnedSemaphorePermit, Unanswered> {
+    ) -> Result<OwnedSemaphorePermit, RequestError> {
         let permit = self.admission.admit::<R>(purpose, work, timeout).await;
-        permit.ok_or_else(|| Unanswered::overloaded(Overload::Commands, &self.metrics))
+        permit.ok_or_else(|| RequestError::overloaded(Overload::Commands, &self.metrics))
     }
 
     /// Proposes an operation and waits for its outcome, at most for `timeout`.
-    pub(crate) async fn propose(&self, op: &Op, timeout: Duration) -> Result<Outcome, Unanswered> {
+    pub(crate) async fn propose(&self, op: &Op, timeout: Duration) -> Result<Outcome, RequestError> {
         self.propose_with(op, timeout, Mode::Immediate).await?.outcome
     }
 
@@ -190,11 +191,11 @@ impl<R: Runtime> Proposals<R> {
         op: &Op,
         timeout: Duration,
         mode: Mode,
-    ) -> Result<Reply<R>, Unanswered> {
+    ) -> Result<ProposalResult<R>, RequestError> {
         self.stats.commands.fetch_add(1, Ordering::Relaxed);
         let _step = request_timing::step::<R>(StepKind::Propose);
         let reply = self.enqueue(EncodedOp::new(op), op.since(), timeout, mode)?.await;
-        let closing = |_| Unanswered::UnknownOutcome("this node is shutting down".into());
+        let closing = |_| RequestError::UnknownOutcome("this node is shutting down".into());
         let mut reply = reply.map_err(closing)?;
         if let Some(SentTo { since, to }) = reply.sent_to.take() {
             request_timing::note::<R>(to.map_or(StepKind::Commit, StepKind::Forward), since);
@@ -218,11 +219,11 @@ impl<R: Runtime> Proposals<R> {
         min_version: ClusterVersion,
         timeout: Duration,
         mode: Mode,
-    ) -> Result<oneshot::Receiver<Reply<R>>, Unanswered> {
+    ) -> Result<oneshot::Receiver<ProposalResult<R>>, RequestError> {
         if min_version > ClusterVersion::FIRST {
             let at = self.effects.version.get();
             if min_version > at {
-                return Err(Unanswered::UpgradePending { at, needs: min_version });
+                return Err(RequestError::UpgradePending { at, needs: min_version });
             }
         }
         let (sender, reply) = oneshot::channel();
@@ -233,9 +234,9 @@ impl<R: Runtime> Proposals<R> {
         match self.queue.try_send(Request::Command(pending)) {
             Ok(()) => Ok(reply),
             Err(mpsc::error::TrySendError::Full(_)) => {
-                Err(Unanswered::overloaded(Overload::Commands, &self.metrics))
+                Err(RequestError::overloaded(Overload::Commands, &self.metrics))
             }
-            Err(mpsc::error::TrySendError::Closed(_)) => Err(Unanswered::Closing),
+            Err(mpsc::error::TrySendError::Closed(_)) => Err(RequestError::Closing),
         }
     }
 

@@ -13,7 +13,7 @@ use crate::propose::batch_policy::Slot;
 use crate::propose::dispatcher::{Dispatcher, Effect};
 use crate::propose::queue::{Pending, set_sent_to, within_deadlines};
 use crate::raft::codec;
-use crate::raft::leading::Leading;
+use crate::raft::leader_state::LeaderState;
 use crate::raft::types::{BatchBytes, Types};
 use crate::runtime::env::Runtime;
 
@@ -29,15 +29,15 @@ impl<R: Runtime> Dispatcher<R> {
     /// Stamps the batch with cluster time and writes it, provided that this node still leads in that term.
     ///
     /// Returns once openraft has the batch, which keeps batches in order. A task awaits the outcomes.
-    pub(super) async fn submit(self, leading: Leading<R>, mut batch: Vec<Pending<R>>, slot: Slot<R>) {
+    pub(super) async fn submit(self, leading: LeaderState<R>, mut batch: Vec<Pending<R>>, slot: Slot<R>) {
         set_sent_to(&mut batch, None);
         let mut encoder = BatchEncoder::new(leading.now());
         for pending in &batch {
             encoder.push(&pending.op);
         }
-        // `Reopen` is applied first regardless of its position. It goes last so that outcomes line up with callers.
-        if let Some(unix_ms) = leading.reopens_at {
-            encoder.push(&EncodedOp::new(&Op::Reopen { unix_ms }));
+        // `AdvanceFences` is applied first regardless of its position. It goes last so that outcomes line up with callers.
+        if let Some(unix_ms) = leading.advances_fences_at {
+            encoder.push(&EncodedOp::new(&Op::AdvanceFences { unix_ms }));
         }
         let bytes = BatchBytes(Bytes::from(encoder.finish()));
         let (responder, reply) = OneshotResponder::new_pair();
@@ -75,7 +75,7 @@ impl<R: Runtime> Dispatcher<R> {
                 let now = R::Instant::now();
                 for (pending, outcome) in batch.into_iter().zip(outcomes) {
                     self.metrics.logged.count_span(now - pending.since);
-                    pending.answer(outcome);
+                    pending.respond(outcome);
                 }
                 return;
             }

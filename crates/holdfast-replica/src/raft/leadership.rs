@@ -12,7 +12,7 @@ use openraft_rt::Instant as _;
 use crate::raft::founding::FOUNDER;
 use crate::raft::heartbeat_acks::HeartbeatAcks;
 use crate::raft::leader_faults::{LeaderFaults, LeaderTerm};
-use crate::raft::leading::Leading;
+use crate::raft::leader_state::LeaderState;
 use crate::raft::listener::Progress;
 use crate::raft::state_machine::Raft;
 use crate::raft::types::Types;
@@ -27,7 +27,7 @@ const POLL_EVERY: Duration = Duration::from_millis(50);
 /// This node's view of the current leader.
 pub(crate) enum Leader<R: Runtime> {
     /// This node is the leader, and its clock has started.
-    Me(Leading<R>),
+    Me(LeaderState<R>),
     Other(PeerAddress),
     /// This node has no usable leader, for this reason.
     Nobody(&'static str),
@@ -43,7 +43,7 @@ pub(crate) struct Leadership<R: Runtime> {
     timing: Timing,
     metrics: Arc<Metrics>,
     raft: Raft<R>,
-    leading: Watched<Option<Leading<R>>>,
+    leading: Watched<Option<LeaderState<R>>>,
     /// When this node last heard from a leader that had a majority.
     heard: Mutex<Option<R::Instant>>,
     /// When it last heard from a leader at all.
@@ -187,11 +187,11 @@ impl<R: Runtime> Leadership<R> {
     }
 
     /// This node's leadership, if it leads and has applied an entry of its term.
-    pub(crate) fn leading(&self) -> Option<Leading<R>> {
+    pub(crate) fn leading(&self) -> Option<LeaderState<R>> {
         self.leading.get()
     }
 
-    pub(crate) fn watch_leading(&self) -> Watch<Option<Leading<R>>> {
+    pub(crate) fn watch_leading(&self) -> Watch<Option<LeaderState<R>>> {
         self.leading.watch()
     }
 
@@ -308,9 +308,9 @@ impl<R: Runtime> Leadership<R> {
         self.leading.change(|leading| {
             let wanted = led_term.filter(|term| progress.position.term == *term);
             if wanted == leading.as_ref().map(|leading| leading.term) {
-                // `Reopen` has been applied.
+                // `AdvanceFences` has been applied.
                 if let Some(leading) = leading.as_mut().filter(|_| !progress.reopens) {
-                    leading.reopens_at = None;
+                    leading.advances_fences_at = None;
                 }
                 return false;
             }
@@ -320,9 +320,14 @@ impl<R: Runtime> Leadership<R> {
             if leading.is_some() {
                 *self.led.lock().expect("no holder panics") = Some(R::Instant::now());
             }
-            let reopens_at = progress.reopens.then(self.wall_clock);
+            let advances_fences_at = progress.reopens.then(self.wall_clock);
             *leading = wanted.map(|term| {
-                Leading::begin(term, self.clock_start(progress), self.quorum_timeout(), reopens_at)
+                LeaderState::begin(
+                    term,
+                    self.clock_start(progress),
+                    self.quorum_timeout(),
+                    advances_fences_at,
+                )
             });
             true
         });

@@ -129,8 +129,8 @@ type RpcResult<R, T> = Result<T, RPCError<Types<R>>>;
 impl<R: Runtime> Peer<R> {
     async fn call<T: Wire>(&self, kind: CallKind, body: Bytes, timeout: Duration) -> RpcResult<R, T> {
         let lane = PeerLane::Consensus;
-        let answer = self.transport.call(&self.address(), lane, kind, body, timeout).await;
-        read_answer::<R, T>(answer)
+        let response = self.transport.call(&self.address(), lane, kind, body, timeout).await;
+        read_response::<R, T>(response)
     }
 
     /// Sends the request immediately, before the returned future is polled.
@@ -152,8 +152,8 @@ impl<R: Runtime> Peer<R> {
         let timeout = APPEND_TIMEOUT + Duration::from_millis(body.len() as u64 / BYTES_PER_MS_MIN);
         let call = self.transport.call(&self.address(), PeerLane::Consensus, CallKind::Append, body, timeout);
         Box::pin(async move {
-            let reply = read_answer::<R, AppendReply<R>>(call.await)?;
-            reply.into_result(previous, last).ok_or_else(malformed_answer::<R>)
+            let reply = read_response::<R, AppendReply<R>>(call.await)?;
+            reply.into_result(previous, last).ok_or_else(malformed_response::<R>)
         })
     }
 
@@ -212,9 +212,9 @@ impl<R: Runtime> Peer<R> {
             let timeout = if is_last { timeout } else { CHUNK_TIMEOUT };
             let body = messages::encode(&chunk);
             let kind = CallKind::SnapshotChunk;
-            let answer = self.transport.call(&self.address(), PeerLane::Bulk, kind, body, timeout).await;
-            let answer = answer.map_err(|error| unreachable_error::<R>(&error))?;
-            match messages::decode(&answer) {
+            let response = self.transport.call(&self.address(), PeerLane::Bulk, kind, body, timeout).await;
+            let response = response.map_err(|error| unreachable_error::<R>(&error))?;
+            match messages::decode(&response) {
                 Some(ChunkReply::Next) if !is_last => {}
                 Some(ChunkReply::Done(vote)) => {
                     let vote = codec::decode_vote::<R>(&vote).map_err(network_error::<R>)?;
@@ -241,15 +241,15 @@ fn network_error<R: Runtime>(error: io::Error) -> NetworkError<Types<R>> {
     NetworkError::new(&error)
 }
 
-fn malformed_answer<R: Runtime>() -> RPCError<Types<R>> {
+fn malformed_response<R: Runtime>() -> RPCError<Types<R>> {
     network_error::<R>(io::Error::other("the peer's response is malformed")).into()
 }
 
 /// Decodes a reply. An error in it means that the peer's openraft has stopped.
-fn read_answer<R: Runtime, T: Wire>(answer: Result<Bytes, CallError>) -> RpcResult<R, T> {
-    let bytes = answer.map_err(|error| unreachable_error::<R>(&error))?;
-    let answer: Result<T, String> = Wire::decode(&bytes).ok_or_else(malformed_answer::<R>)?;
-    answer.map_err(|why| Unreachable::new(&io::Error::other(why)).into())
+fn read_response<R: Runtime, T: Wire>(response: Result<Bytes, CallError>) -> RpcResult<R, T> {
+    let bytes = response.map_err(|error| unreachable_error::<R>(&error))?;
+    let response: Result<T, String> = Wire::decode(&bytes).ok_or_else(malformed_response::<R>)?;
+    response.map_err(|why| Unreachable::new(&io::Error::other(why)).into())
 }
 
 impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
@@ -282,25 +282,25 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
         let node = self.address.node;
         let input = coalescing::coalesce::<R, S>(input, node, &self.pacing);
         let room = Arc::new(Semaphore::new(BYTES_IN_FLIGHT_MAX));
-        let answers = input
+        let responses = input
             .then(move |request| {
                 let bytes = coalescing::payload_bytes::<R>(&request).min(APPEND_BYTES_MAX);
                 room.clone().acquire_many_owned(bytes as u32).map(|share| (request, share))
             })
             .map(move |(request, share)| {
                 let last = request.last_log_id();
-                let answer = peer.append(request);
+                let response = peer.append(request);
                 async move {
                     let _share = share;
-                    answer.await.map(|answer| (answer, last))
+                    response.await.map(|response| (response, last))
                 }
             })
             .buffered(APPENDS_IN_FLIGHT_MAX)
-            .scan(false, move |is_over, answer| {
+            .scan(false, move |is_over, response| {
                 if *is_over {
                     return future::ready(None);
                 }
-                let result = answer.map(|(result, last)| {
+                let result = response.map(|(result, last)| {
                     if let Ok(Some(matching)) = &result {
                         peer.pacing.has_stored(node, matching.index);
                     }
@@ -310,8 +310,8 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
                 *is_over |= result.is_err();
                 future::ready(Some(result))
             });
-        let answers: BoxStream<'s, _> = Box::pin(answers);
-        Box::pin(future::ready(Ok(answers)))
+        let responses: BoxStream<'s, _> = Box::pin(responses);
+        Box::pin(future::ready(Ok(responses)))
     }
 
     async fn vote(

@@ -24,7 +24,7 @@ use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Entry, LogId, Types, VoteOf};
 use crate::runtime::env::Disk;
 use crate::runtime::watch::Watched;
-use crate::storage::disk::{FolderDisk, MemoryDisk};
+use crate::storage::disk::{DirectoryDisk, MemoryDisk};
 use crate::storage::log::Log;
 use crate::storage::snapshot_files::SnapshotFiles;
 
@@ -124,15 +124,15 @@ impl StoreBuilder<C, FromAnywhere, StateMachine<TokioRuntime>> for InMemory {
     }
 }
 
-struct InFolder;
+struct InDirectory;
 
-impl StoreBuilder<C, FromAnywhere, StateMachine<TokioRuntime>, tempfile::TempDir> for InFolder {
+impl StoreBuilder<C, FromAnywhere, StateMachine<TokioRuntime>, tempfile::TempDir> for InDirectory {
     async fn build(
         &self,
     ) -> Result<(tempfile::TempDir, FromAnywhere, StateMachine<TokioRuntime>), StorageError<C>> {
-        let folder = tempfile::tempdir().unwrap();
-        let (log, machine) = stores(Arc::new(FolderDisk::open(folder.path()).unwrap())).await;
-        Ok((folder, log, machine))
+        let directory = tempfile::tempdir().unwrap();
+        let (log, machine) = stores(Arc::new(DirectoryDisk::open(directory.path()).unwrap())).await;
+        Ok((directory, log, machine))
     }
 }
 
@@ -143,5 +143,5 @@ async fn log_and_state_machine_pass_openrafts_own_suite_in_memory() {
 
 #[tokio::test]
 async fn log_and_state_machine_pass_openrafts_own_suite_on_disk() {
-    Suite::test_all(InFolder).await.unwrap();
+    Suite::test_all(InDirectory).await.unwrap();
 }

@@ -17,7 +17,7 @@ use crate::raft::leader_faults::LeaderTerm;
 use crate::raft::types::{Types, VoteOf};
 use crate::runtime::env::Runtime;
 
-type Answer<R> = Result<VoteResponse<Types<R>>, RaftError<Types<R>>>;
+type VoteResult<R> = Result<VoteResponse<Types<R>>, RaftError<Types<R>>>;
 
 /// This node's vote, as the Raft core has it.
 pub(crate) struct Ballot<R: Runtime> {
@@ -58,7 +58,7 @@ impl<R: Runtime> Consensus<R> {
         })
     }
 
-    pub(crate) async fn answer_vote(&self, mut request: VoteRequest<Types<R>>) -> Answer<R> {
+    pub(crate) async fn handle_vote(&self, mut request: VoteRequest<Types<R>>) -> VoteResult<R> {
         let ballot = self.ballot().await?;
         // A transfer from the leader of this vote makes openraft ignore its own lease, and changes nothing else.
         if request.leadership_transfer_from.is_some() || self.is_lease_over(&ballot) {
@@ -72,23 +72,23 @@ impl<R: Runtime> Consensus<R> {
     ///
     /// If the leader's only fault is that this node cannot reach it, then a candidate that this node cannot reach either
     /// would be no better. `can_reach_candidate` is awaited only in that case.
-    pub(crate) async fn answer_pre_vote(
+    pub(crate) async fn handle_pre_vote(
         &self,
         request: VoteRequest<Types<R>>,
         can_reach_candidate: impl Future<Output = bool>,
-    ) -> Answer<R> {
+    ) -> VoteResult<R> {
         let ballot = self.ballot().await?;
         let (term, last_log_id) = (request.vote.leader_id().term, request.last_log_id);
-        let mut answer = self.raft.pre_vote(request).await?;
+        let mut response = self.raft.pre_vote(request).await?;
         if !ballot.vote.committed {
-            answer.vote_granted &= ballot.age() >= self.leadership.election_time();
+            response.vote_granted &= ballot.age() >= self.leadership.election_time();
         } else {
-            let could_win = term > answer.vote.leader_id().term && last_log_id >= answer.last_log_id;
-            answer.vote_granted = could_win
+            let could_win = term > response.vote.leader_id().term && last_log_id >= response.last_log_id;
+            response.vote_granted = could_win
                 && self.is_lease_over(&ballot)
                 && (self.has_leader_failed(&ballot) || can_reach_candidate.await);
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Lets this node vote and campaign immediately, if `vote` is still its vote. The leader's next message renews the

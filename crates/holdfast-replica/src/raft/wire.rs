@@ -195,7 +195,7 @@ impl<R: Runtime> Wire for VoteRequest<Types<R>> {
 
     fn from_record((vote, last, is_transfer): Self::Record) -> Option<Self> {
         let vote = get_vote::<R>(vote)?;
-        // The record does not include the transferring leader. `Consensus::answer_vote` fills it in.
+        // The record does not include the transferring leader. `Consensus::handle_vote` fills it in.
         let leadership_transfer_from = is_transfer.then_some(vote);
         Some(Self { vote, last_log_id: get_id::<R>(last), leadership_transfer_from })
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast_core::{AccessPolicy, AccessText, Caller, ClusterVersion, Op};
 
-use crate::propose::error::{CallFailure, Unanswered};
+use crate::propose::error::{CallFailure, RequestError};
 use crate::requests::calls::Consistency;
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
@@ -48,12 +48,12 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// Fails if the cluster is still below this version after a short wait.
-    pub async fn require_version(&self, needs: ClusterVersion) -> Result<(), Unanswered> {
+    pub async fn require_version(&self, needs: ClusterVersion) -> Result<(), RequestError> {
         let version = &self.0.effects.version;
         if version.get() < needs {
             Box::pin(self.read(Consistency::Linearizable, |_, _| ())).await?;
             let upgraded = Box::pin(R::timeout(UPGRADE_TIMEOUT, version.wait_for(|at| *at >= needs))).await;
-            upgraded.map_err(|_| Unanswered::UpgradePending { at: version.get(), needs })?;
+            upgraded.map_err(|_| RequestError::UpgradePending { at: version.get(), needs })?;
         }
         Ok(())
     }
@@ -75,10 +75,10 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// Waits a moment for the cluster to be at this version or a later one.
-    pub async fn reach_version(&self, needs: ClusterVersion) -> Result<(), Unanswered> {
+    pub async fn reach_version(&self, needs: ClusterVersion) -> Result<(), RequestError> {
         let version = &self.0.effects.version;
         let reached = R::timeout(UPGRADE_TIMEOUT, version.wait_for(|version| *version >= needs)).await;
-        reached.map(drop).map_err(|_| Unanswered::UpgradePending { at: version.get(), needs })
+        reached.map(drop).map_err(|_| RequestError::UpgradePending { at: version.get(), needs })
     }
 
     /// Resolves once a member reports a log index that includes this revision.

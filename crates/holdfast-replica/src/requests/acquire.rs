@@ -7,5 +7,5 @@ mod target;
 mod wait;
 
 pub use self::delivery::Delivery;
-pub use self::start::{Started, Waiting};
+pub use self::start::{AcquireState, Waiting};
 pub(crate) use self::start::{start_many, start_one};

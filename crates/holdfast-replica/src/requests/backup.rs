@@ -6,7 +6,7 @@ use bytes::Bytes;
 use holdfast_core::{ClusterId, SnapshotView};
 use tokio::sync::OwnedSemaphorePermit;
 
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{Runtime, random_u128};
 use crate::storage::backup::format::{BackupHeader, HeaderBytes, Sum};
@@ -23,7 +23,7 @@ pub enum BackupFailure {
     Busy,
     /// The node could not get a read index.
     #[error(transparent)]
-    Unanswered(#[from] Unanswered),
+    RequestError(#[from] RequestError),
 }
 
 /// A backup in progress. It counts towards the limit until it is dropped.
@@ -91,7 +91,7 @@ impl<R: Runtime> Replica<R> {
             let table = &state.table;
             (state.position(), table.snapshot(), table.last_fence(), table.cluster())
         });
-        let not_founded = || Unanswered::NoLeader("the cluster has no id yet".into());
+        let not_founded = || RequestError::NoLeader("the cluster has no id yet".into());
         let cluster: ClusterId = cluster.ok_or_else(not_founded)?;
         let header = BackupHeader {
             id: random_u128::<R>(),

@@ -136,7 +136,7 @@ impl<R: Runtime> Replica<R> {
             .collect();
         // Report a dead member only as unresponsive. Its lag is a symptom, and a new leader does not know the lag
         // anyway.
-        let answers = |node| members.iter().any(|member| member.id == node && member.role.is_some());
+        let is_responding = |node| members.iter().any(|member| member.id == node && member.role.is_some());
         let stalled = of_leader.iter().flat_map(|leader| &leader.stalled);
         let no_leader = || {
             let why =
@@ -149,7 +149,7 @@ impl<R: Runtime> Replica<R> {
             is_unreached: unreached.is_some(),
             is_changing,
             other_clusters: inner.other_clusters.reasons(),
-            stalled: stalled.filter(|stalled| answers(stalled.node)).map(Stalled::describe).collect(),
+            stalled: stalled.filter(|stalled| is_responding(stalled.node)).map(Stalled::describe).collect(),
             members: &members,
         });
         let cluster = inner.effects.progress.get().cluster;

@@ -5,7 +5,7 @@ use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::{Answer, ClusterTime, Op, Rejection};
+use holdfast_core::{ClusterTime, CommandOutput, Op, Rejection};
 use openraft_rt::Instant as _;
 use tokio::sync::Semaphore;
 
@@ -21,8 +21,8 @@ use crate::membership::members::Members;
 use crate::membership::other_clusters::OtherClusters;
 use crate::network::PeerStats;
 use crate::propose::admission::Purpose;
-use crate::propose::error::{CallFailure, Unanswered};
-use crate::propose::queue::{Mode, Proposals, Reply};
+use crate::propose::error::{CallFailure, RequestError};
+use crate::propose::queue::{Mode, ProposalResult, Proposals};
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
 use crate::requests::keys::numbers::KeyCalls;
@@ -75,9 +75,9 @@ pub(crate) struct Components<R: Runtime> {
 }
 
 impl<R: Runtime> Components<R> {
-    pub(crate) fn check_serving(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check_serving(&self) -> Result<(), RequestError> {
         if self.node.is_draining.get() {
-            return Err(self.node.divergence().map_or(Unanswered::Closing, Unanswered::NoLeader));
+            return Err(self.node.divergence().map_or(RequestError::Closing, RequestError::NoLeader));
         }
         // The cluster may have begun since the last bootstrap round.
         self.bootstrap.check().or_else(|refused| match self.consensus.leadership.leader() {
@@ -87,18 +87,21 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Rejects new holds and sessions in a split brain, and while disk space is short.
-    pub(crate) fn check_may_add_state(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check_may_add_state(&self) -> Result<(), RequestError> {
         self.other_clusters.check_grants()?;
         if self.storage.space.is_short() {
-            return Err(Unanswered::NoSpace(format!("node {} has almost no free space", self.node.id)));
+            return Err(RequestError::NoSpace(format!("node {} has almost no free space", self.node.id)));
         }
         Ok(())
     }
 
     /// Rejects all writes at a leader whose disk is full.
-    pub(crate) fn check_disk_not_full(&self) -> Result<(), Unanswered> {
+    pub(crate) fn check_disk_not_full(&self) -> Result<(), RequestError> {
         if self.storage.space.is_full() && self.consensus.leadership.leading().is_some() {
-            return Err(Unanswered::NoSpace(format!("the leader, node {}, has no free space", self.node.id)));
+            return Err(RequestError::NoSpace(format!(
+                "the leader, node {}, has no free space",
+                self.node.id
+            )));
         }
         Ok(())
     }
@@ -114,19 +117,25 @@ impl<R: Runtime> Components<R> {
         &self,
         op: &Op,
         if_duplicate: Option<Rejection>,
-    ) -> Result<Answer, CallFailure> {
+    ) -> Result<CommandOutput, CallFailure> {
         self.check_serving()?;
         self.check_disk_not_full()?;
         let reply = self.admit_and_propose(op, Mode::Immediate).await?;
         let decided = reply.outcome?;
         match (decided?, if_duplicate) {
-            (answer, Some(rejection)) if answer.is_duplicate() && !reply.is_repeated => Err(rejection.into()),
-            (answer, _) => Ok(answer),
+            (response, Some(rejection)) if response.is_duplicate() && !reply.is_repeated => {
+                Err(rejection.into())
+            }
+            (response, _) => Ok(response),
         }
     }
 
     /// Proposes a client's lock or session command after [admission](Proposals::admit).
-    pub(crate) async fn admit_and_propose(&self, op: &Op, mode: Mode) -> Result<Reply<R>, Unanswered> {
+    pub(crate) async fn admit_and_propose(
+        &self,
+        op: &Op,
+        mode: Mode,
+    ) -> Result<ProposalResult<R>, RequestError> {
         let deadline = R::Instant::now() + CALL_TIMEOUT;
         let work = self.consensus.machine.read(|state| state.table.work_of(op));
         let _under_way = self.proposals.admit(Purpose::of(op), work, CALL_TIMEOUT - COMMIT_TIME_MIN).await?;
@@ -144,7 +153,7 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Waits until this node has applied a read index. Returns the leader's cluster time.
-    pub(crate) async fn read_now(&self) -> Result<ClusterTime, Unanswered> {
+    pub(crate) async fn read_now(&self) -> Result<ClusterTime, RequestError> {
         let reached = async {
             let asking = request_timing::step::<R>(StepKind::ReadIndex);
             let point = self.reads.point(Asker::Client).await?;
@@ -155,6 +164,6 @@ impl<R: Runtime> Components<R> {
         };
         R::timeout(CALL_TIMEOUT, reached)
             .await
-            .unwrap_or_else(|_| Err(Unanswered::NoLeader("timed out waiting for a response".into())))
+            .unwrap_or_else(|_| Err(RequestError::NoLeader("timed out waiting for a response".into())))
     }
 }

@@ -6,7 +6,7 @@ use holdfast_core::Op;
 
 use crate::network::messages::{ProposeCall, ProposeReply};
 use crate::propose::admission::Purpose;
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::propose::forward;
 use crate::propose::queue::Mode;
 use crate::requests::components::Components;
@@ -25,7 +25,7 @@ impl<R: Runtime> Components<R> {
         let mut replies = Vec::with_capacity(call.ops.len());
         // All are enqueued before any is awaited, so that they share a batch.
         for encoded in call.ops {
-            let decoded = encoded.decode().map_err(|error| Unanswered::NoLeader(error.to_string()));
+            let decoded = encoded.decode().map_err(|error| RequestError::NoLeader(error.to_string()));
             replies.push(decoded.and_then(|op| {
                 let may_linger = self.will_only_queue(&op);
                 needs_commit |= !may_linger && (is_lone || !is_call_of_a_holder(&op));

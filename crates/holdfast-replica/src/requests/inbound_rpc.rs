@@ -91,11 +91,12 @@ impl<R: Runtime> Service<R> {
         let arrived_without_majority = (!has_majority).then(R::Instant::now);
         let is_heartbeat = request.entries.is_empty();
         let earlier_flushes = consensus.flushes.earlier();
-        let answer = consensus.raft.append_entries(request).await.map(AppendReply::<R>::of);
-        if is_heartbeat && matches!(answer, Ok(AppendReply::Success)) {
+        let response = consensus.raft.append_entries(request).await.map(AppendReply::<R>::of);
+        if is_heartbeat && matches!(response, Ok(AppendReply::Success)) {
             earlier_flushes.await;
         }
-        let is_my_leader = matches!(&answer, Ok(answer) if !matches!(answer, AppendReply::HigherVote(_)));
+        let is_my_leader =
+            matches!(&response, Ok(response) if !matches!(response, AppendReply::HigherVote(_)));
         if is_my_leader && !is_known {
             leadership.heard_from_leader(term, now, has_majority);
         }
@@ -103,7 +104,7 @@ impl<R: Runtime> Service<R> {
             let timeout = leadership.lease().max(leadership.election_time());
             leadership.faults.note_no_majority(leader, arrived, timeout);
         }
-        result(answer)
+        result(response)
     }
 
     /// Whether this node has already accepted a different leader in that term, which only a rollback can cause.
@@ -120,7 +121,7 @@ impl<R: Runtime> Service<R> {
             return MALFORMED;
         }
         match VoteRequest::<Types<R>>::decode(&body) {
-            Some(request) => result(self.inner.consensus.answer_vote(request).await),
+            Some(request) => result(self.inner.consensus.handle_vote(request).await),
             None => MALFORMED,
         }
     }
@@ -132,14 +133,14 @@ impl<R: Runtime> Service<R> {
         match VoteRequest::<Types<R>>::decode(&body) {
             Some(request) => {
                 let theirs = request.last_log_id;
-                let answer = self.inner.consensus.answer_pre_vote(request, self.can_reach(from)).await;
-                if answer.as_ref().is_ok_and(|answer| answer.last_log_id > theirs) {
+                let response = self.inner.consensus.handle_pre_vote(request, self.can_reach(from)).await;
+                if response.as_ref().is_ok_and(|response| response.last_log_id > theirs) {
                     self.inner.election.outdated_candidates.change(|count| {
                         *count += 1;
                         true
                     });
                 }
-                result(answer)
+                result(response)
             }
             None => MALFORMED,
         }
@@ -237,12 +238,12 @@ impl<R: Runtime> Service<R> {
 
     async fn operate(&self, body: Bytes) -> Bytes {
         let Some(call) = messages::decode::<OperateCall>(&body) else { return MALFORMED };
-        messages::encode(&self.inner.members.answer_operator(call).await)
+        messages::encode(&self.inner.members.handle_operator_call(call).await)
     }
 
     async fn claim(&self, body: Bytes) -> Bytes {
         let Some(call) = messages::decode::<ClaimCall>(&body) else { return MALFORMED };
-        messages::encode(&self.inner.answer_claim(&call).await)
+        messages::encode(&self.inner.handle_claim(&call).await)
     }
 }
 
@@ -254,8 +255,8 @@ fn named_entries<R: Runtime>(
     sent.chain(&request.prev_log_id).chain(&request.leader_commit).map(codec::pair_of::<R>)
 }
 
-fn result<T: Wire, E: std::fmt::Display>(answer: Result<T, E>) -> Bytes {
-    answer.map_err(|error| error.to_string()).encode()
+fn result<T: Wire, E: std::fmt::Display>(response: Result<T, E>) -> Bytes {
+    response.map_err(|error| error.to_string()).encode()
 }
 
 /// Gives each call's future its own handle to the service.
@@ -293,7 +294,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
                     handlers
                         .iter()
                         .map(|handler| handler(&body))
-                        .find(|answer| !answer.is_empty())
+                        .find(|response| !response.is_empty())
                         .unwrap_or(MALFORMED)
                 }
                 CallKind::WallClock => messages::encode(&(service.inner.node.wall_clock)()),
@@ -342,8 +343,8 @@ mod tests {
 
         async fn send_snapshot(&self, index: u64) {
             let members = (1..=3).map(|node| (node, format!("127.0.0.1:{node}"))).collect::<BTreeMap<_, _>>();
-            let folders = (1..=3).map(|node| (node, StorageId(node.into())));
-            let mut view = LockTable::bootstrap(ClusterId(5), folders, 0).snapshot();
+            let directories = (1..=3).map(|node| (node, StorageId(node.into())));
+            let mut view = LockTable::bootstrap(ClusterId(5), directories, 0).snapshot();
             let pieces: Vec<_> = std::iter::from_fn(|| view.next_piece()).collect();
             let last = pieces.len() - 1;
             for (number, bytes) in pieces.into_iter().enumerate() {
@@ -362,9 +363,9 @@ mod tests {
         }
 
         async fn append(&self, entries: std::ops::Range<u64>, committed: u64) {
-            let answer = self.try_append(entries, codec::new_log_id::<R>(2, committed)).await;
-            let answer = Result::<AppendReply<R>, String>::decode(&answer).unwrap();
-            assert!(matches!(answer, Ok(AppendReply::Success)), "{answer:?}");
+            let response = self.try_append(entries, codec::new_log_id::<R>(2, committed)).await;
+            let response = Result::<AppendReply<R>, String>::decode(&response).unwrap();
+            assert!(matches!(response, Ok(AppendReply::Success)), "{response:?}");
         }
 
         async fn try_append(&self, entries: std::ops::Range<u64>, committed: LogId<R>) -> Bytes {

@@ -2,8 +2,8 @@
 
 pub(crate) mod call;
 mod clock;
+mod key_queues;
 pub(crate) mod numbers;
 mod transact;
-mod turns;
 pub(crate) mod upstream;
 pub(crate) mod wall_clocks;

@@ -14,7 +14,7 @@ use crate::runtime::env::{CallKind, NodeId, PeerLane, Runtime};
 
 impl<R: Runtime> Replica<R> {
     /// Adds a handler for requests from other members. A request that no handler recognises gets an empty response.
-    pub fn answer_peers(&self, handler: PeerMessageHandler) {
+    pub fn handle_peer_messages(&self, handler: PeerMessageHandler) {
         self.0.peer_message_handlers.write().expect("no holder panics").push(handler);
     }
 
@@ -40,7 +40,7 @@ impl<R: Runtime> Replica<R> {
             let node = peer.node;
             let call =
                 self.0.transport.call(peer, PeerLane::Forward, CallKind::Question, question.clone(), timeout);
-            call.map(move |answer| (node, answer.ok()))
+            call.map(move |response| (node, response.ok()))
         });
         calls.collect::<FuturesUnordered<_>>()
     }

@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 
 use crate::apply::effects::Effects;
 use crate::network::messages;
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
@@ -60,9 +60,9 @@ impl<R: Runtime> ReadAhead<R> {
     }
 
     /// A table with every write that was acknowledged before this call, and the leader's cluster time.
-    pub(crate) async fn table(&self) -> Result<(LockTable, ClusterTime), Unanswered> {
+    pub(crate) async fn table(&self) -> Result<(LockTable, ClusterTime), RequestError> {
         let behind =
-            || Unanswered::NoLeader("this node cannot write its log, and cannot catch up in memory".into());
+            || RequestError::NoLeader("this node cannot write its log, and cannot catch up in memory".into());
         let read = async {
             let point = self.reads.point(Asker::Client).await?;
             Ok((self.catch_up(point.index).await.ok_or_else(behind)?, point.now))

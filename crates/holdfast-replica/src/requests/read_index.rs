@@ -16,7 +16,7 @@ use openraft_rt::{Instant as _, Select2};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::network::messages::{self, ReadIndexReply};
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::raft::codec;
 use crate::raft::leadership::{Leader, Leadership};
 use crate::raft::state_machine::Raft;
@@ -49,7 +49,7 @@ pub(crate) enum Asker {
     Follower,
 }
 
-type Reply = oneshot::Sender<Result<ReadPoint, Unanswered>>;
+type Reply = oneshot::Sender<Result<ReadPoint, RequestError>>;
 
 struct Reader<R: Runtime> {
     reply: Reply,
@@ -71,14 +71,14 @@ impl<R: Runtime> Clone for Reads<R> {
 
 impl<R: Runtime> Reads<R> {
     /// Returns the index that a read starting now must see.
-    pub(crate) async fn point(&self, asker: Asker) -> Result<ReadPoint, Unanswered> {
+    pub(crate) async fn point(&self, asker: Asker) -> Result<ReadPoint, RequestError> {
         let (reply, receiver) = oneshot::channel();
         let since = R::Instant::now();
         self.queue.try_send(Reader { reply, since, asker }).map_err(|error| match error {
-            mpsc::error::TrySendError::Full(_) => Unanswered::overloaded(Overload::Reads, &self.metrics),
-            mpsc::error::TrySendError::Closed(_) => Unanswered::Closing,
+            mpsc::error::TrySendError::Full(_) => RequestError::overloaded(Overload::Reads, &self.metrics),
+            mpsc::error::TrySendError::Closed(_) => RequestError::Closing,
         })?;
-        receiver.await.unwrap_or(Err(Unanswered::Closing))
+        receiver.await.unwrap_or(Err(RequestError::Closing))
     }
 }
 
@@ -210,7 +210,7 @@ pub(crate) async fn point_for_follower<R: Runtime>(
 fn fail_where<R: Runtime>(waiting: &mut Vec<Reader<R>>, must_fail: impl Fn(&Reader<R>) -> bool, why: &str) {
     for reader in std::mem::take(waiting) {
         if must_fail(&reader) {
-            let _ = reader.reply.send(Err(Unanswered::NoLeader(why.to_owned())));
+            let _ = reader.reply.send(Err(RequestError::NoLeader(why.to_owned())));
         } else {
             waiting.push(reader);
         }

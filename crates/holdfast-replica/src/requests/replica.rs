@@ -6,12 +6,12 @@ use std::time::Duration;
 use holdfast_core::command::Command;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::{
-    AttemptKey, ClusterTime, LockName, LockTable, ManyGrant, Place, Rejection, SnapshotView,
+    AttemptKey, AttemptRef, ClusterTime, LockName, LockTable, ManyGrant, Rejection, SnapshotView,
 };
 use openraft_rt::Select2;
 
-use crate::propose::error::{CallFailure, Unanswered};
-use crate::requests::acquire::{self, Delivery, Started};
+use crate::propose::error::{CallFailure, RequestError};
+use crate::requests::acquire::{self, AcquireState, Delivery};
 use crate::requests::calls::{Attempt, Consistency, ManyAttempt, WaitOutcome};
 use crate::requests::components::Components;
 use crate::requests::inbound_rpc::SharedService;
@@ -39,12 +39,15 @@ impl<R: Runtime> Replica<R> {
     pub fn start_acquire(
         &self,
         attempt: Attempt,
-    ) -> impl Future<Output = Result<Started, CallFailure>> + Send + use<R> {
+    ) -> impl Future<Output = Result<AcquireState, CallFailure>> + Send + use<R> {
         acquire::start_one(self.0.clone(), attempt)
     }
 
     /// Like [`Replica::start_acquire`], for several locks.
-    pub async fn start_acquire_many(&self, attempt: ManyAttempt) -> Result<Started<ManyGrant>, CallFailure> {
+    pub async fn start_acquire_many(
+        &self,
+        attempt: ManyAttempt,
+    ) -> Result<AcquireState<ManyGrant>, CallFailure> {
         acquire::start_many(self.0.clone(), attempt).await
     }
 
@@ -66,17 +69,17 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// Commits a command, and returns the state machine's reply.
-    pub async fn propose<C: Command>(&self, command: C) -> Result<C::Reply, CallFailure> {
+    pub async fn propose<C: Command>(&self, command: C) -> Result<C::Output, CallFailure> {
         if C::ADDS_STATE {
             self.0.check_may_add_state()?;
         }
         let op = self.0.as_caller(command.caller(), command.into_op());
         let early = if planted(Bug::RenewalAnsweredBeforeCommit) { self.0.renew_early(&op) } else { None };
-        let answer = match early {
-            Some(answer) => answer,
+        let response = match early {
+            Some(response) => response,
             None => self.0.commit(&op, C::IF_DUPLICATE).await?,
         };
-        Ok(C::reply(answer).expect("the state machine returns the reply type of the command"))
+        Ok(C::reply(response).expect("the state machine returns the reply type of the command"))
     }
 
     /// Estimates the cluster time without a call to the leader, for metrics. The time of an idle table stands still.
@@ -86,7 +89,7 @@ impl<R: Runtime> Replica<R> {
 
     /// Estimates the remaining lease in thousandths of its TTL, for metrics. `None` for unknown holds and those of
     /// sessions.
-    pub fn lease_margin(&self, place: &Place) -> Option<u64> {
+    pub fn lease_margin(&self, place: &AttemptRef) -> Option<u64> {
         let now = self.estimated_now();
         let (left_ms, ttl) = self.0.consensus.machine.read(|state| state.table.lease_left(place, now))?;
         Some((left_ms * 1_000 / ttl.ms()).min(1_000))
@@ -107,7 +110,7 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// The locks that a multi-lock attempt holds or waits for, according to this node's state.
-    pub fn places_of_many(&self, key: &AttemptKey) -> Vec<Place> {
+    pub fn places_of_many(&self, key: &AttemptKey) -> Vec<AttemptRef> {
         self.0.consensus.machine.read(|state| state.table.places_of_many(key).unwrap_or_default().to_vec())
     }
 
@@ -116,7 +119,7 @@ impl<R: Runtime> Replica<R> {
         &self,
         consistency: Consistency,
         look: impl FnOnce(&LockTable, ClusterTime) -> T + Send,
-    ) -> Result<T, Unanswered> {
+    ) -> Result<T, RequestError> {
         self.0.check_serving()?;
         let now = match consistency {
             Consistency::Linearizable if self.0.read_ahead.is_needed() => {
@@ -125,7 +128,7 @@ impl<R: Runtime> Replica<R> {
             }
             Consistency::Linearizable => self.0.read_now().await?,
             Consistency::Stale if !self.has_recovered() => {
-                return Err(Unanswered::NoLeader("this node is still catching up after startup".into()));
+                return Err(RequestError::NoLeader("this node is still catching up after startup".into()));
             }
             Consistency::Stale => ClusterTime(0), // The table's time is used below.
         };
@@ -138,8 +141,8 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// Creates an overload error for the service layer, and counts it in the metrics.
-    pub fn overloaded(&self, overload: Overload) -> Unanswered {
-        Unanswered::overloaded(overload, &self.0.metrics)
+    pub fn overloaded(&self, overload: Overload) -> RequestError {
+        RequestError::overloaded(overload, &self.0.metrics)
     }
 
     /// This node's id.
@@ -162,10 +165,10 @@ impl<R: Runtime> Replica<R> {
                 R::sleep(POLL_EVERY).await;
             }
         };
-        let answer = R::select2(self.0.consensus.raft.with_raft_state(|_| ()), disk_blocks).await;
-        let is_answered = !matches!(answer, Select2::First(Err(_)));
+        let response = R::select2(self.0.consensus.raft.with_raft_state(|_| ()), disk_blocks).await;
+        let has_response = !matches!(response, Select2::First(Err(_)));
         self.0.consensus.machine.read(|_| ());
-        is_answered
+        has_response
     }
 
     /// Resolves with the reason when the replica fails, for example because of a disk error or a bug. The process must

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_core::{Event, EventHistory, LockName, Wait};
 
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
@@ -53,7 +53,7 @@ impl<R: Runtime> Replica<R> {
     ///
     /// # Errors
     /// If the node cannot get a read index.
-    pub async fn watch(&self, prefix: &str, since: Option<u64>) -> Result<EventStream<R>, Unanswered> {
+    pub async fn watch(&self, prefix: &str, since: Option<u64>) -> Result<EventStream<R>, RequestError> {
         let last = self.0.last_event().await?;
         let is_ahead = since.is_some_and(|since| since > last);
         Ok(EventStream {
@@ -78,7 +78,7 @@ impl<R: Runtime> Replica<R> {
         lock: &LockName,
         since: Option<u64>,
         wait: Wait,
-    ) -> Result<(), Unanswered> {
+    ) -> Result<(), RequestError> {
         let last = self.0.last_event().await?;
         let seq = since.unwrap_or(last);
         if seq > last {
@@ -110,7 +110,7 @@ impl<R: Runtime> Replica<R> {
 
 impl<R: Runtime> Components<R> {
     /// Reads the last sequence number linearizably.
-    async fn last_event(&self) -> Result<u64, Unanswered> {
+    async fn last_event(&self) -> Result<u64, RequestError> {
         self.check_serving()?;
         self.read_now().await?;
         Ok(self.consensus.machine.read(|state| state.table.seq()))
@@ -133,7 +133,7 @@ impl<R: Runtime> EventStream<R> {
     ///
     /// # Errors
     /// If this node closes.
-    pub async fn next(&mut self) -> Result<WatchUpdate, Unanswered> {
+    pub async fn next(&mut self) -> Result<WatchUpdate, RequestError> {
         if let Some(reason) = self.reset.take() {
             return Ok(WatchUpdate::Reset { seq: self.seq, reason });
         }
@@ -180,7 +180,7 @@ impl<R: Runtime> EventStream<R> {
     ///
     /// # Errors
     /// If the node cannot get a read index.
-    pub async fn check(&self) -> Result<(), Unanswered> {
+    pub async fn check(&self) -> Result<(), RequestError> {
         self.inner.last_event().await.map(|_| ())
     }
 }

@@ -178,7 +178,7 @@ pub enum CallError {
     NotSent(String),
     /// The peer may have acted on the call.
     #[error("no response: {0}")]
-    NoAnswer(String),
+    NoResponse(String),
 }
 
 /// Makes calls to peers.

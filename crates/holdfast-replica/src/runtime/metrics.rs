@@ -54,26 +54,26 @@ impl Default for Metrics {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForwardOutcome {
     /// The leader returned the command's outcome.
-    Answered,
+    Responded,
     /// The peer is not the leader or is overloaded. The command had no effect.
     NoEffect,
     /// The leader was unreachable. The command had no effect.
     NotSent,
     /// No response arrived. The command may have been applied.
-    NoAnswer,
+    NoResponse,
 }
 
 impl ForwardOutcome {
     /// All variants.
-    pub const ALL: [Self; 4] = [Self::Answered, Self::NoEffect, Self::NotSent, Self::NoAnswer];
+    pub const ALL: [Self; 4] = [Self::Responded, Self::NoEffect, Self::NotSent, Self::NoResponse];
 
     /// A short name for metrics.
     pub fn as_str(self) -> &'static str {
         match self {
-            Self::Answered => "answered",
+            Self::Responded => "answered",
             Self::NoEffect => "no_effect",
             Self::NotSent => "not_sent",
-            Self::NoAnswer => "no_answer",
+            Self::NoResponse => "no_answer",
         }
     }
 }

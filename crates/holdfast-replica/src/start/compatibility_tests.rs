@@ -12,8 +12,9 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_core::{
-    Acquire, Answer, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime, ClusterVersion, EncodedOp,
-    Fence, LockName, LockTable, Metadata, Op, Origin, Owner, Rejection, StorageId, Ttl, VersionRange, Wait,
+    Acquire, AttemptKey, Batch, BatchEncoder, ClusterId, ClusterTime, ClusterVersion, CommandOutput,
+    EncodedOp, Fence, LockName, LockTable, Metadata, Op, Origin, Owner, Rejection, StorageId, Ttl,
+    VersionRange, Wait,
 };
 use openraft::impls::BasicNode;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest, VoteResponse};
@@ -23,7 +24,7 @@ use test_support::{PATIENCE, eventually};
 
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::network::frame::{self, Frame, FrameRole};
-use crate::network::handshake::{Opening, Reply};
+use crate::network::handshake::{HandshakeRequest, HandshakeResponse};
 use crate::network::messages::{
     self, ChangeRefusal, ClaimCall, ClaimReply, ForceMode, Forwarded, NodeReport, OperateCall, OperateReply,
     OperatorRequest, ProposeCall, ProposeReply, ReadIndexReply,
@@ -38,7 +39,7 @@ use crate::requests::calls::Consistency;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{CallError, CallKind, Disk, DiskLane, DiskOp, PeerAddress, PeerLane, Transport};
 use crate::runtime::settings::{Housekeeping, Timing};
-use crate::start::open::OpenFolder;
+use crate::start::open::DataDir;
 use crate::start::wiring::ReplicaParts;
 use crate::storage::disk::{DiskStats, MemoryDisk, run};
 use crate::storage::identity::Identity;
@@ -86,7 +87,7 @@ fn acquire(lock: &str, number: u8, wait_ms: u64) -> Op {
 
 fn first_batch() -> Batch {
     let ops = vec![
-        Op::Found { cluster: ClusterId(CLUSTER) },
+        Op::InitClusterId { cluster: ClusterId(CLUSTER) },
         Op::Register { node: 1, storage: StorageId(STORAGE) },
         acquire("before the snapshot", 1, 0),
     ];
@@ -113,7 +114,7 @@ fn entry(index: u64, payload: EntryPayload<BatchBytes, Membership<u64, BasicNode
 }
 
 /// A log with every kind of record, and a snapshot in the middle of it.
-async fn write_folder() -> MemoryDisk {
+async fn write_directory() -> MemoryDisk {
     let memory = Arc::new(MemoryDisk::new());
     let disk: Arc<dyn Disk> = memory.clone();
     let mut identity = Identity::create(&*disk, 1, STORAGE).await.unwrap();
@@ -160,7 +161,7 @@ fn meta() -> SnapshotMeta<R> {
 
 #[tokio::test]
 async fn a_data_directory_is_still_written_in_format_1() {
-    let disk = write_folder().await;
+    let disk = write_directory().await;
     for file in disk.list().unwrap() {
         let written = disk.read_at(&file, 0, 1 << 20).unwrap();
         if let Some(path) = to_write(&file) {
@@ -174,7 +175,7 @@ async fn a_data_directory_is_still_written_in_format_1() {
 }
 
 /// A data directory with the files of the fixture, of which one may be changed.
-async fn fixture_folder(change: impl Fn(&str, &mut Vec<u8>)) -> Arc<MemoryDisk> {
+async fn fixture_directory(change: impl Fn(&str, &mut Vec<u8>)) -> Arc<MemoryDisk> {
     let disk = Arc::new(MemoryDisk::new());
     for (file, bytes) in FILES {
         let mut bytes = bytes.to_vec();
@@ -195,10 +196,10 @@ fn range(oldest: u16, newest: u16) -> VersionRange {
     VersionRange { oldest: ClusterVersion(oldest), newest: ClusterVersion(newest) }
 }
 
-async fn open(disk: &Arc<MemoryDisk>, supported_versions: VersionRange) -> Result<OpenFolder, String> {
+async fn open(disk: &Arc<MemoryDisk>, supported_versions: VersionRange) -> Result<DataDir, String> {
     let store = Arc::new(MemoryNodeStore::new());
     let opened =
-        OpenFolder::open_with::<R>(disk.clone(), store, 1, supported_versions, LogLimits::default()).await;
+        DataDir::open_with::<R>(disk.clone(), store, 1, supported_versions, LogLimits::default()).await;
     opened.map_err(|error| error.to_string())
 }
 
@@ -220,7 +221,7 @@ impl Transport for NoPeers {
 /// Starts the only member of its cluster.
 pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRange) -> Replica<R> {
     let parts = ReplicaParts {
-        folder: open(disk, supported_versions).await.unwrap(),
+        directory: open(disk, supported_versions).await.unwrap(),
         skip_entries: Vec::new(),
         leader_priority: 0,
         transport: Arc::new(NoPeers),
@@ -241,7 +242,7 @@ pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRan
 
 #[tokio::test]
 async fn a_format_1_data_directory_is_served() {
-    let disk = fixture_folder(|_, _| {}).await;
+    let disk = fixture_directory(|_, _| {}).await;
     let replica = start(&disk, VersionRange::SUPPORTED).await;
     eventually(PATIENCE, "it serves", async || replica.status().not_ready.is_none().then_some(())).await;
     for (lock, fence) in [("before the snapshot", 1), ("behind the snapshot", 2)] {
@@ -255,7 +256,7 @@ async fn a_format_1_data_directory_is_served() {
 /// An older binary refuses the data directory after the cluster version was raised.
 #[tokio::test]
 async fn an_older_binary_rejects_an_upgraded_data_directory() {
-    let disk = fixture_folder(|_, _| {}).await;
+    let disk = fixture_directory(|_, _| {}).await;
     let replica = start(&disk, range(1, 2)).await;
     eventually(PATIENCE, "the cluster is upgraded", async || {
         (replica.status().cluster_version.0 == 2).then_some(())
@@ -315,7 +316,7 @@ async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
     };
     type Change<'a> = &'a dyn Fn(&str, &mut Vec<u8>);
     for change in [&later_snapshot as Change<'_>, &later_segment, &later_identity] {
-        let refused = open(&fixture_folder(change).await, range(1, 1)).await.err().unwrap();
+        let refused = open(&fixture_directory(change).await, range(1, 1)).await.err().unwrap();
         assert!(refused.contains("has format 2, but this binary only reads format 1"), "{refused}");
         assert!(refused.contains("Start the") && !refused.contains("Remove the node"), "{refused}");
     }
@@ -323,7 +324,7 @@ async fn files_of_a_later_format_are_told_apart_from_damaged_ones() {
 
 #[tokio::test]
 async fn a_command_of_a_later_version_is_never_skipped() {
-    let disk = fixture_folder(|_, _| {}).await;
+    let disk = fixture_directory(|_, _| {}).await;
     let (log, _) = Log::open(disk.clone(), STORAGE).await.unwrap();
     let mut batch = BatchEncoder::new(ClusterTime(3_000)).finish();
     batch.extend([99, 1, 2, 3]);
@@ -374,7 +375,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         ],
         leader_commit: log_id(5),
     };
-    let answer = |answer: AppendReply<R>| round_trip(&Ok::<_, String>(answer));
+    let response = |response: AppendReply<R>| round_trip(&Ok::<_, String>(response));
     let frame = |role| {
         let mut out = BytesMut::new();
         frame::encode(&Frame { id: 5, kind: 1, role, body: Bytes::from_static(b"body") }, &mut out);
@@ -407,25 +408,29 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
     let addr = || "127.0.0.1:7204".to_owned();
     let storage = StorageId(STORAGE);
     vec![
-        ("opening", Opening { lane: 1, to: 1, connection: 3, hello: hello() }.encode()),
-        ("accepted", Reply::Accepted { version: ClusterVersion(1), hello: hello() }.encode()),
+        ("opening", HandshakeRequest { lane: 1, to: 1, connection: 3, hello: hello() }.encode()),
+        ("accepted", HandshakeResponse::Accepted { version: ClusterVersion(1), hello: hello() }.encode()),
         (
             "refused",
-            Reply::Refused { code: RefusalReason::Outdated as u8, text: "too old".into(), ancestry: None }
-                .encode(),
+            HandshakeResponse::Refused {
+                code: RefusalReason::Outdated as u8,
+                text: "too old".into(),
+                ancestry: None,
+            }
+            .encode(),
         ),
         ("frame request", frame(FrameRole::Request)),
-        ("frame answer", frame(FrameRole::Answer)),
+        ("frame answer", frame(FrameRole::CommandOutput)),
         ("frame failure", frame(FrameRole::Failure)),
         (
             "append",
             AppendCall { has_majority: true, now: ClusterTime(2_500), request: appends, stored: None }
                 .encode(),
         ),
-        ("append success", answer(AppendReply::Success)),
-        ("append partial success", answer(AppendReply::PartialSuccess(log_id(8)))),
-        ("append conflict", answer(AppendReply::Conflict)),
-        ("append higher vote", answer(AppendReply::HigherVote(VoteOf::<R>::new(4, 2)))),
+        ("append success", response(AppendReply::Success)),
+        ("append partial success", response(AppendReply::PartialSuccess(log_id(8)))),
+        ("append conflict", response(AppendReply::Conflict)),
+        ("append higher vote", response(AppendReply::HigherVote(VoteOf::<R>::new(4, 2)))),
         ("vote", round_trip(&asks)),
         ("vote answer", round_trip(&Ok::<_, String>(votes))),
         ("transfer", round_trip(&TransferLeaderRequest::<Types<R>>::new(vote, 2, log_id(9)))),
@@ -439,7 +444,8 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
             messages::encode(&ProposeCall { timeout_ms: 4_500, ops })
         }),
         ("propose answer", {
-            let done = vec![Forwarded::Done(Ok(Answer::Done)), Forwarded::Done(Err(Rejection::NotHolder))];
+            let done =
+                vec![Forwarded::Done(Ok(CommandOutput::Done)), Forwarded::Done(Err(Rejection::NotHolder))];
             let others = [Forwarded::NoEffect, Forwarded::Unknown];
             messages::encode(&ProposeReply(done.into_iter().chain(others).collect()))
         }),
@@ -488,9 +494,9 @@ fn version_1_peer_messages_are_decoded() {
         (0..line.len()).step_by(2).map(|at| u8::from_str_radix(&line[at..at + 2], 16).unwrap()).collect()
     };
     let body = |name| said_then(name).slice(10..said_then(name).len() - 4);
-    assert_eq!(Opening::decode(&body("opening")).unwrap().hello, hello());
-    let accepted = Reply::Accepted { version: ClusterVersion(1), hello: hello() };
-    assert_eq!(Reply::decode(&body("accepted")), Ok(accepted));
+    assert_eq!(HandshakeRequest::decode(&body("opening")).unwrap().hello, hello());
+    let accepted = HandshakeResponse::Accepted { version: ClusterVersion(1), hello: hello() };
+    assert_eq!(HandshakeResponse::decode(&body("accepted")), Ok(accepted));
     let with_stored = [&said_then("append")[..], &4_u64.to_le_bytes()].concat();
     let call = AppendCall::<R>::decode(&with_stored).unwrap();
     assert_eq!((call.stored, call.encode()), (Some(4), with_stored.into()));

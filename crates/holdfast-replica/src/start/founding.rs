@@ -34,7 +34,11 @@ pub(super) struct Founding {
 }
 
 /// Fills an empty data directory. The identity file is written last, so no node starts from an incomplete directory.
-pub(super) async fn found(disk: Arc<dyn Disk>, founding: &Founding, table: &LockTable) -> io::Result<()> {
+pub(super) async fn init_data_dir(
+    disk: Arc<dyn Disk>,
+    founding: &Founding,
+    table: &LockTable,
+) -> io::Result<()> {
     let at = (founding.term, founding.index);
     let InitialRaftState { point, meta, vote } =
         initial_state::<TokioRuntime>(founding.node_id, at, &founding.members);

@@ -20,12 +20,12 @@ use crate::requests::replica::Replica;
 use crate::requests::watch::EventStream;
 use crate::runtime::env::{Disk, DiskLane, NodeId};
 use crate::runtime::settings::{Housekeeping, Timing};
-use crate::start::directory::Directory;
-use crate::start::open::{OpenError, OpenFolder};
+use crate::start::known_peers::KnownPeers;
+use crate::start::open::{DataDir, OpenError};
 use crate::start::recover;
 use crate::start::wiring::ReplicaParts;
 use crate::storage::disk::blocking;
-use crate::storage::disk::{FolderDisk, OpenFolderError};
+use crate::storage::disk::{DataDirError, DirectoryDisk};
 use crate::storage::node_store::SledNodeStore;
 
 /// The free disk space that a start needs.
@@ -97,13 +97,14 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     let first_members = first_members(&options)?;
     let listed = options.initial_cluster.iter().cloned().collect();
     let listener = listen(options.peer_listener)?;
-    let (disk, folder) = open_folder(options.data_dir, options.node_id, options.supported_versions).await?;
-    let identity = Arc::new(folder.peer_identity(&options.version));
-    let directory = Directory::new(&folder);
-    let peering = Peering::new(identity.clone(), Arc::new(directory.clone())).with_tls(options.tls);
+    let (disk, directory) =
+        open_data_dir(options.data_dir, options.node_id, options.supported_versions).await?;
+    let identity = Arc::new(directory.peer_identity(&options.version));
+    let known_peers = KnownPeers::new(&directory);
+    let peering = Peering::new(identity.clone(), Arc::new(known_peers.clone())).with_tls(options.tls);
     let transport = Arc::new(AddressBook::new(Arc::new(TcpTransport::new(peering.clone())), listed));
     let replica = NodeReplica::start(ReplicaParts {
-        folder,
+        directory,
         transport,
         lost_peers: peering.disconnects(),
         initial_cluster: first_members,
@@ -120,7 +121,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
         wall_clock,
     })
     .await?;
-    directory.follow(&replica);
+    known_peers.follow(&replica);
     let tasks = &replica.0.tasks;
     let other_clusters = &replica.0.other_clusters;
     other_clusters.remember_addresses(); // Before this node announces a new one.
@@ -151,23 +152,24 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
 }
 
 /// Opening reads the whole log and all snapshots, so it runs on blocking threads.
-async fn open_folder(
+async fn open_data_dir(
     path: PathBuf,
     node_id: NodeId,
     supported_versions: VersionRange,
-) -> Result<(Arc<FolderDisk>, OpenFolder), OpenError> {
-    let aborted = |error| OpenError::Folder(format!("the data directory cannot be opened: {error}"));
-    let disk = tokio::task::spawn_blocking(move || FolderDisk::open(&path));
-    let disk = Arc::new(disk.await.map_err(aborted)?.map_err(refused_folder)?);
+) -> Result<(Arc<DirectoryDisk>, DataDir), OpenError> {
+    let aborted = |error| OpenError::Directory(format!("the data directory cannot be opened: {error}"));
+    let disk = tokio::task::spawn_blocking(move || DirectoryDisk::open(&path));
+    let disk = Arc::new(disk.await.map_err(aborted)?.map_err(refused_directory)?);
     wait_for_room(disk.clone()).await;
     let opened = tokio::task::spawn_blocking(move || {
-        recover::finish(disk.folder())
-            .map_err(|error| OpenError::Folder(format!("cannot finish an interrupted recovery: {error}")))?;
-        let node_store = SledNodeStore::open(disk.folder())
-            .map_err(|error| OpenError::Folder(format!("the node store cannot be opened: {error}")))?;
-        let folder =
-            OpenFolder::open::<TokioRuntime>(disk.clone(), Arc::new(node_store), node_id, supported_versions);
-        Ok((disk, tokio::runtime::Handle::current().block_on(folder)?))
+        recover::finish(disk.directory()).map_err(|error| {
+            OpenError::Directory(format!("cannot finish an interrupted recovery: {error}"))
+        })?;
+        let node_store = SledNodeStore::open(disk.directory())
+            .map_err(|error| OpenError::Directory(format!("the node store cannot be opened: {error}")))?;
+        let directory =
+            DataDir::open::<TokioRuntime>(disk.clone(), Arc::new(node_store), node_id, supported_versions);
+        Ok((disk, tokio::runtime::Handle::current().block_on(directory)?))
     });
     opened.await.map_err(aborted)?
 }
@@ -209,8 +211,8 @@ async fn wait_for_room(disk: Arc<dyn Disk>) {
     }
 }
 
-fn refused_folder(error: OpenFolderError) -> OpenError {
-    OpenError::Folder(error.to_string())
+fn refused_directory(error: DataDirError) -> OpenError {
+    OpenError::Directory(error.to_string())
 }
 
 fn wall_clock() -> u64 {

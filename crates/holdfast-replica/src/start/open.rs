@@ -25,7 +25,7 @@ use crate::storage::snapshot_files::{FoundSnapshot, SnapshotDamage, SnapshotFile
 const LOG_READ_BYTES: usize = 4 << 20;
 
 /// A verified data directory, ready for a replica to start on.
-pub struct OpenFolder {
+pub struct DataDir {
     /// The disk.
     pub disk: Arc<dyn Disk>,
     /// The node store.
@@ -52,7 +52,7 @@ pub struct OpenFolder {
     pub(crate) divergence: Option<DirectoryRefusal>,
 }
 
-impl OpenFolder {
+impl DataDir {
     /// Opens a data directory, or initializes an empty one.
     ///
     /// # Errors
@@ -68,10 +68,10 @@ impl OpenFolder {
         Self::open_with::<R>(disk, node_store, node_id, supported_versions, LogLimits::default()).await
     }
 
-    /// Like [`OpenFolder::open`], with custom log size limits.
+    /// Like [`DataDir::open`], with custom log size limits.
     ///
     /// # Errors
-    /// See [`OpenFolder::open`].
+    /// See [`DataDir::open`].
     pub async fn open_with<R: Runtime>(
         disk: Arc<dyn Disk>,
         node_store: Arc<dyn NodeStore>,
@@ -286,7 +286,7 @@ pub enum OpenError {
     Refused(String),
     /// The data directory cannot be used.
     #[error("{0}")]
-    Folder(String),
+    Directory(String),
     /// The data directory's version is unsupported. The message names both versions and the remedy.
     #[error("{0}")]
     OtherVersion(String),
@@ -338,7 +338,7 @@ mod tests {
     /// A data directory after an interrupted installation: `entries` entries of `term`, and a snapshot up to entry 7 of term 2.
     async fn interrupted(term: u64, entries: u64) -> Arc<MemoryDisk> {
         let disk = Arc::new(MemoryDisk::new());
-        let folder = open_folder(&disk).await.unwrap();
+        let directory = open_data_dir(&disk).await.unwrap();
         let entry = |index| {
             let log_id = codec::new_log_id::<TokioRuntime>(term, index);
             codec::encode_entry::<TokioRuntime>(&Entry::<TokioRuntime> {
@@ -346,14 +346,14 @@ mod tests {
                 payload: EntryPayload::Blank,
             })
         };
-        durable(|done| folder.log.append((0..entries).map(entry).collect(), done)).await.unwrap();
+        durable(|done| directory.log.append((0..entries).map(entry).collect(), done)).await.unwrap();
         let vote = codec::encode_vote::<TokioRuntime>(&VoteOf::<TokioRuntime>::new(4, 1));
-        durable(|done| folder.log.set_vote(vote, done)).await.unwrap();
-        let snapshots = SnapshotStore::<TokioRuntime>::new(folder.snapshots, Arc::default());
+        durable(|done| directory.log.set_vote(vote, done)).await.unwrap();
+        let snapshots = SnapshotStore::<TokioRuntime>::new(directory.snapshots, Arc::default());
         let members = BTreeMap::from([(1, "127.0.0.1:1".to_owned())]);
         let mut writer = snapshots.begin(&meta_of::<TokioRuntime>((2, 7), &members)).await.unwrap();
-        let folders = [(1, StorageId(folder.identity.storage_id))];
-        let table = holdfast_core::LockTable::bootstrap(ClusterId(5), folders, 0);
+        let directories = [(1, StorageId(directory.identity.storage_id))];
+        let table = holdfast_core::LockTable::bootstrap(ClusterId(5), directories, 0);
         let mut view = table.snapshot();
         while let Some(piece) = view.next_piece() {
             writer.write_chunk(Bytes::from(piece)).await.unwrap();
@@ -362,9 +362,9 @@ mod tests {
         disk
     }
 
-    async fn open_folder(disk: &Arc<MemoryDisk>) -> Result<OpenFolder, OpenError> {
+    async fn open_data_dir(disk: &Arc<MemoryDisk>) -> Result<DataDir, OpenError> {
         let store = Arc::new(crate::storage::node_store::MemoryNodeStore::new());
-        OpenFolder::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::SUPPORTED).await
+        DataDir::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::SUPPORTED).await
     }
 
     #[tokio::test(start_paused = true)]
@@ -373,7 +373,7 @@ mod tests {
             for steps in 0.. {
                 let disk = interrupted(term, entries).await;
                 disk.stop_after(steps);
-                let was_interrupted = open_folder(&disk).await.is_err();
+                let was_interrupted = open_data_dir(&disk).await.is_err();
                 disk.crash(|unsynced| unsynced / 2);
                 let replica = crate::start::compatibility_tests::start(&disk, VersionRange::SUPPORTED).await;
                 let ready = async {
@@ -398,7 +398,7 @@ mod tests {
         let disk = Arc::new(MemoryDisk::new());
         let (log, snapshots) = opened_on(disk.clone(), "b").await;
         let file = snapshots.newest().unwrap().file().to_owned();
-        let look = async || SnapshotFiles::look(disk.clone()).await.unwrap();
+        let look = async || SnapshotFiles::open_read_only(disk.clone()).await.unwrap();
         let (sound, found) = look().await;
         assert!(check_snapshots(&log, &sound, &found).is_ok());
         disk.flip(&file, 40, 3);
@@ -412,14 +412,14 @@ mod tests {
         const SEGMENT: &str = "log-00000000000000000001.hf";
         let disk = Arc::new(MemoryDisk::new());
         let len = || usize::try_from(disk.len(SEGMENT).unwrap()).unwrap();
-        open_folder(&disk).await.unwrap();
+        open_data_dir(&disk).await.unwrap();
         let record_start = len();
-        assert_eq!(open_folder(&disk).await.unwrap().log.boot(), 2);
+        assert_eq!(open_data_dir(&disk).await.unwrap().log.boot(), 2);
         assert!(len() > record_start);
         for cut_at in record_start..len() {
             let damaged = Arc::new(disk.copy());
             damaged.cut(SEGMENT, cut_at);
-            assert_eq!(open_folder(&damaged).await.unwrap().log.boot(), 3, "cut at byte {cut_at}");
+            assert_eq!(open_data_dir(&damaged).await.unwrap().log.boot(), 3, "cut at byte {cut_at}");
         }
     }
 

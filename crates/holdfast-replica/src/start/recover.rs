@@ -18,13 +18,13 @@ pub use self::findings::{Findings, RecoverError, Recovered};
 pub use self::survivor::Survivor;
 pub(crate) use self::switch::finish;
 use crate::runtime::env::{Disk, NodeId};
-use crate::storage::disk::FolderDisk;
+use crate::storage::disk::DirectoryDisk;
 use crate::storage::node_store::read_high_water_mark;
 
 /// A data directory that was inspected. It stays locked until this is dropped.
 pub struct Recovery {
     survivor: Survivor,
-    disk: Arc<FolderDisk>,
+    disk: Arc<DirectoryDisk>,
 }
 
 impl std::fmt::Debug for Recovery {
@@ -39,14 +39,14 @@ impl Recovery {
     ///
     /// # Errors
     /// If there is nothing to recover from, or a process uses the data directory.
-    pub async fn look(folder: &Path, node_id: NodeId) -> Result<Self, RecoverError> {
-        if !folder.is_dir() {
-            return Err(RecoverError::Refused(format!("there is no data directory {}", folder.display())));
+    pub async fn inspect(directory: &Path, node_id: NodeId) -> Result<Self, RecoverError> {
+        if !directory.is_dir() {
+            return Err(RecoverError::Refused(format!("there is no data directory {}", directory.display())));
         }
-        let disk = Arc::new(FolderDisk::open(folder)?);
-        finish(folder).map_err(|source| RecoverError::Io { folder: folder.to_owned(), source })?;
+        let disk = Arc::new(DirectoryDisk::open(directory)?);
+        finish(directory).map_err(|source| RecoverError::Io { directory: directory.to_owned(), source })?;
         let mut survivor =
-            Survivor::read(disk.clone(), folder, node_id, read_high_water_mark(folder)).await?;
+            Survivor::read(disk.clone(), directory, node_id, read_high_water_mark(directory)).await?;
         survivor.probe().await;
         Ok(Self { survivor, disk })
     }
@@ -61,13 +61,13 @@ impl Recovery {
     /// # Errors
     /// If another voter may be alive, the disk fails, or there are no fences left.
     pub async fn carry_out(self) -> Result<Recovered, RecoverError> {
-        let folder = self.survivor.folder.clone();
-        let io = |source| RecoverError::Io { folder: folder.clone(), source };
+        let directory = self.survivor.directory.clone();
+        let io = |source| RecoverError::Io { directory: directory.clone(), source };
         let subfolder =
-            || Ok(Arc::new(FolderDisk::open(&switch::begin(&folder).map_err(io)?)?) as Arc<dyn Disk>);
+            || Ok(Arc::new(DirectoryDisk::open(&switch::begin(&directory).map_err(io)?)?) as Arc<dyn Disk>);
         let recovered = self.survivor.recover::<TokioRuntime>(wall_clock(), subfolder).await?;
-        switch::commit(&folder).map_err(io)?;
-        finish(&folder).map_err(io)?;
+        switch::commit(&directory).map_err(io)?;
+        finish(&directory).map_err(io)?;
         drop(self.disk);
         Ok(recovered)
     }

@@ -44,7 +44,7 @@ impl<R: Runtime> Components<R> {
                 return cluster;
             }
             if self.consensus.leadership.leading().is_some() {
-                let found = Op::Found { cluster: ClusterId(random_u128::<R>()) };
+                let found = Op::InitClusterId { cluster: ClusterId(random_u128::<R>()) };
                 let _ = self.proposals.propose(&found, CALL_TIMEOUT).await; // The loop retries.
             }
             let pause = R::sleep(Duration::from_millis(100));

@@ -12,9 +12,9 @@ use openraft_rt_tokio::TokioRuntime;
 use sha2::{Digest as _, Sha256};
 
 use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
-use crate::start::founding::{Founding, found};
+use crate::start::founding::{Founding, init_data_dir};
 use crate::storage::backup::format::{self, BackupHeader, BadBackup};
-use crate::storage::disk::{FolderDisk, OpenFolderError};
+use crate::storage::disk::{DataDirError, DirectoryDisk};
 
 /// Part of the new cluster's id. Raise it when the same backup would produce a different state, so that members
 /// restored by different versions reject each other.
@@ -104,11 +104,11 @@ pub enum RestoreError {
         "the data directory {} is not empty: it contains {found:?}. Specify an empty or new directory, or \
          stop the node and move its files aside. If an interrupted restore left these files, delete them first. See \
          docs/operate/data-directory.md#empty-a-data-directory",
-        .folder.display()
+        .directory.display()
     )]
     NotEmpty {
         /// The data directory.
-        folder: PathBuf,
+        directory: PathBuf,
         /// One of its files.
         found: String,
     },
@@ -116,10 +116,10 @@ pub enum RestoreError {
     #[error(transparent)]
     Fences(#[from] FencesUsedUp),
     /// There is not enough disk space.
-    #[error("{} has {free} bytes free, but {needed} are needed. Nothing was written", .folder.display())]
+    #[error("{} has {free} bytes free, but {needed} are needed. Nothing was written", .directory.display())]
     NoRoom {
         /// The data directory.
-        folder: PathBuf,
+        directory: PathBuf,
         /// Bytes that are free.
         free: u64,
         /// Bytes that are needed.
@@ -127,12 +127,12 @@ pub enum RestoreError {
     },
     /// The data directory cannot be used.
     #[error("{0}")]
-    Folder(#[from] OpenFolderError),
+    Directory(#[from] DataDirError),
     /// The disk failed. Partial files are removed if possible, and no node can start from them.
-    #[error("the data directory {} cannot be written: {source}. Delete its contents and try again", .folder.display())]
+    #[error("the data directory {} cannot be written: {source}. Delete its contents and try again", .directory.display())]
     Io {
         /// The data directory.
-        folder: PathBuf,
+        directory: PathBuf,
         /// The IO error.
         source: io::Error,
     },
@@ -152,14 +152,14 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
     let (backup, len, mut table) =
         source.and_then(read).map_err(|source| RestoreError::Backup { file, source })?;
     let founding = reseed::<TokioRuntime>(&mut table, &backup, node_id, members, holds)?;
-    let disk: Arc<dyn Disk> = Arc::new(FolderDisk::open(&data_dir)?);
-    let io = |source| RestoreError::Io { folder: data_dir.clone(), source };
+    let disk: Arc<dyn Disk> = Arc::new(DirectoryDisk::open(&data_dir)?);
+    let io = |source| RestoreError::Io { directory: data_dir.clone(), source };
     let (free, needed) = (disk.free_bytes().map_err(io)?, len + len / 4 + SPARE_BYTES);
     if free < needed {
         remove_all(&data_dir);
-        return Err(RestoreError::NoRoom { folder: data_dir, free, needed });
+        return Err(RestoreError::NoRoom { directory: data_dir, free, needed });
     }
-    if let Err(source) = found(disk, &founding, &table).await {
+    if let Err(source) = init_data_dir(disk, &founding, &table).await {
         remove_all(&data_dir);
         return Err(io(source));
     }
@@ -189,7 +189,7 @@ pub async fn restore_onto<R: Runtime>(
 ) -> io::Result<()> {
     let (backup, _, mut table) = read(backup).map_err(io::Error::other)?;
     let founding = reseed::<R>(&mut table, &backup, node_id, members, RestoredHolds::Kept);
-    found(disk, &founding.map_err(io::Error::other)?, &table).await
+    init_data_dir(disk, &founding.map_err(io::Error::other)?, &table).await
 }
 
 /// Turns the backup's table into the first state of a new cluster.
@@ -215,9 +215,9 @@ fn reseed<R: Runtime>(
     })
 }
 
-fn check_empty(folder: &Path) -> Result<(), RestoreError> {
-    let unreadable = |source| OpenFolderError::Io { folder: folder.to_owned(), source };
-    let entries = match fs::read_dir(folder) {
+fn check_empty(directory: &Path) -> Result<(), RestoreError> {
+    let unreadable = |source| DataDirError::Io { directory: directory.to_owned(), source };
+    let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries.map_err(unreadable)?,
     };
@@ -225,7 +225,7 @@ fn check_empty(folder: &Path) -> Result<(), RestoreError> {
         let name = entry.map_err(unreadable)?.file_name();
         if name != LOST_AND_FOUND {
             let found = name.to_string_lossy().into_owned();
-            return Err(RestoreError::NotEmpty { folder: folder.to_owned(), found });
+            return Err(RestoreError::NotEmpty { directory: directory.to_owned(), found });
         }
     }
     Ok(())
@@ -262,8 +262,8 @@ fn cluster_of(backup: &BackupHeader, members: &BTreeMap<NodeId, String>, holds: 
 }
 
 /// The data directory was empty before. Any leftover has no identity file, so no node starts from it.
-fn remove_all(folder: &Path) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+fn remove_all(directory: &Path) {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let _ = fs::remove_file(entry.path());
     }
 }

@@ -50,7 +50,7 @@ use crate::runtime::metrics::Metrics;
 use crate::runtime::settings::{Housekeeping, Timing};
 use crate::runtime::tasks::Tasks;
 use crate::runtime::watch::Watched;
-use crate::start::open::{OpenError, OpenFolder, damaged};
+use crate::start::open::{DataDir, OpenError, damaged};
 use crate::storage::disk::DiskStats;
 use crate::storage::history::HistoryStore;
 use crate::storage::space::Space;
@@ -59,7 +59,7 @@ use crate::storage::stores::Storage;
 /// The inputs of [`Replica::start`].
 pub struct ReplicaParts {
     /// Its data directory.
-    pub folder: OpenFolder,
+    pub directory: DataDir,
     /// Makes calls to peers.
     pub transport: Arc<dyn Transport>,
     /// Reports peers whose connections have closed.
@@ -99,7 +99,7 @@ impl<R: Runtime> Replica<R> {
         let node = Arc::new(local_node(&parts));
         let metrics = Arc::<Metrics>::default();
         let (defer, deferred) = mpsc::unbounded_channel();
-        let last_index = parts.folder.log.last().map_or(0, |last| last.index);
+        let last_index = parts.directory.log.last().map_or(0, |last| last.index);
         let effects = Arc::new(Effects::new(
             Waiters::new(node.id, node.boot, defer),
             Claims::new(node.id, node.boot),
@@ -114,7 +114,7 @@ impl<R: Runtime> Replica<R> {
 }
 
 fn local_node(parts: &ReplicaParts) -> LocalNode {
-    let OpenFolder { identity, log, supported_versions, divergence, .. } = &parts.folder;
+    let DataDir { identity, log, supported_versions, divergence, .. } = &parts.directory;
     LocalNode {
         id: identity.node_id,
         boot: u32::try_from(log.boot()).unwrap_or(u32::MAX),
@@ -142,7 +142,7 @@ async fn start_raft<R: Runtime>(
     effects: &Arc<Effects>,
     metrics: &Arc<Metrics>,
 ) -> Result<Consensus<R>, OpenError> {
-    let snapshots = SnapshotStore::new(parts.folder.snapshots.clone(), metrics.clone());
+    let snapshots = SnapshotStore::new(parts.directory.snapshots.clone(), metrics.clone());
     let machine = StateMachine::open(
         snapshots.clone(),
         effects.clone(),
@@ -156,7 +156,8 @@ async fn start_raft<R: Runtime>(
     let network =
         Network::new(parts.transport.clone(), slot.clone(), metrics.clone(), effects.pacing.clone());
     let config = config(node.timing).map_err(OpenError::Refused)?;
-    let log_store = LogStore::new(parts.folder.log.clone(), metrics.clone(), node.id, effects.pacing.clone());
+    let log_store =
+        LogStore::new(parts.directory.log.clone(), metrics.clone(), node.id, effects.pacing.clone());
     let flushes = log_store.flushes.clone();
     let raft = Raft::<R>::new(node.id, config, network, log_store, machine.clone()).await.map_err(damaged)?;
     // The Raft core publishes the membership before it answers its first call. Until then the node would see no other
@@ -186,7 +187,7 @@ async fn assemble<R: Runtime>(
     metrics: Arc<Metrics>,
 ) -> Components<R> {
     let (transport, tasks) = (parts.transport.clone(), Tasks::new());
-    let OpenFolder { disk, log, node_store, lineage, .. } = &parts.folder;
+    let DataDir { disk, log, node_store, lineage, .. } = &parts.directory;
     let storage = Arc::new(Storage {
         disk: disk.clone(),
         log: log.clone(),
@@ -357,7 +358,7 @@ fn start_tasks<R: Runtime>(
     tasks.start_graceful("housekeeping", components.housekeeper.clone().run(tasks.closing()));
     tasks.start("preferred leader", components.transfer.clone().follow_priorities());
     tasks.start("read ahead", components.read_ahead.clone().run());
-    tasks.start_finite("registration", components.clone().complete_start(parts.folder.identity));
+    tasks.start_finite("registration", components.clone().complete_start(parts.directory.identity));
     tasks.start_finite("lineage", storage.clone().save_lineage());
     tasks.start_finite("refusal", components.boots.clone().stop_when_refused());
     tasks.start("other clusters", components.other_clusters.clone().run());

@@ -2,8 +2,8 @@
 //!
 //! Both implement [`crate::runtime::env::Disk`], which is all that log, snapshots and identity use.
 
-mod folder;
-mod folder_guard;
+mod directory;
+mod directory_guard;
 mod handles;
 mod lane;
 mod memory;
@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use crate::runtime::env::{Disk, DiskLane, DiskOp};
 
-pub use self::folder::{FolderDisk, OpenFolderError};
+pub use self::directory::{DataDirError, DirectoryDisk};
 pub use self::memory::MemoryDisk;
 pub(crate) use self::stats::HANGS_AFTER;
 pub use self::stats::{DiskStats, Stuck};

@@ -124,8 +124,11 @@ impl Log {
     ///
     /// # Errors
     /// As [`Log::open`].
-    pub fn look(disk: Arc<dyn Disk>, storage_id: StorageId) -> Result<(Self, OpenReport), LogError> {
-        let Found { core, report, .. } = open::look(&*disk, storage_id, LogLimits::default())?;
+    pub fn open_read_only(
+        disk: Arc<dyn Disk>,
+        storage_id: StorageId,
+    ) -> Result<(Self, OpenReport), LogError> {
+        let Found { core, report, .. } = open::open_read_only(&*disk, storage_id, LogLimits::default())?;
         Ok((Self::of(disk, core), report))
     }
 

@@ -80,14 +80,14 @@ impl SnapshotFiles {
     pub async fn open(disk: Arc<dyn Disk>) -> io::Result<(Self, Vec<FoundSnapshot>)> {
         let files = disk.list()?;
         remove(&*disk, files.iter().filter(|file| is_part(file))).await?;
-        Self::look(disk).await
+        Self::open_read_only(disk).await
     }
 
     /// Like [`SnapshotFiles::open`], but changes nothing in the data directory.
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn look(disk: Arc<dyn Disk>) -> io::Result<(Self, Vec<FoundSnapshot>)> {
+    pub async fn open_read_only(disk: Arc<dyn Disk>) -> io::Result<(Self, Vec<FoundSnapshot>)> {
         let files = disk.list()?;
         let mut named: Vec<_> =
             files.into_iter().filter_map(|file| Some((format::index_of_file(&file)?, file))).collect();

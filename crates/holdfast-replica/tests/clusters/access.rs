@@ -4,7 +4,7 @@ use holdfast_core::{
     AccessText, AttemptKey, Caller, CallerName, ClusterVersion, Quota, QuotaKind, Rejection, VersionRange,
     Wait, command,
 };
-use holdfast_replica::requests::{Attempt, CallFailure, Consistency, Unanswered, WaitOutcome};
+use holdfast_replica::requests::{Attempt, CallFailure, Consistency, RequestError, WaitOutcome};
 use holdfast_replica::start::NodeReplica;
 
 use crate::locks::{attempt, hold};
@@ -58,7 +58,7 @@ async fn callers_are_left_out_at_version_1_and_counted_from_version_2_on() {
     let mut nodes = vec![machines.start(1, OLD).await.unwrap()];
     is_ready(&nodes[0]).await;
     assert_eq!(acquire_as_billing(&nodes[0], "early", 2).await, Ok(None));
-    let pending = Unanswered::UpgradePending { at: ClusterVersion::FIRST, needs: ClusterVersion::SECOND };
+    let pending = RequestError::UpgradePending { at: ClusterVersion::FIRST, needs: ClusterVersion::SECOND };
     assert_eq!(nodes[0].set_access(0, text("one")).await, Err(pending.into()));
 
     machines.restart(&mut nodes, 0, VersionRange::SUPPORTED).await;

@@ -16,7 +16,7 @@ use holdfast_replica::runtime::env::{
     Transport,
 };
 use holdfast_replica::runtime::{Housekeeping, Timing, TokioRuntime};
-use holdfast_replica::start::{NodeReplica, OpenFolder, ReplicaParts};
+use holdfast_replica::start::{DataDir, NodeReplica, ReplicaParts};
 use holdfast_replica::storage::disk::MemoryDisk;
 use holdfast_replica::storage::log::LogLimits;
 use holdfast_replica::storage::node_store::MemoryNodeStore;
@@ -66,10 +66,10 @@ pub(crate) async fn cluster_with(voters: u64, versions: &[VersionRange], limits:
         let (strict, store) =
             (Arc::new(StrictDisk::new(disk.clone(), fsync.subscribe())), Arc::new(MemoryNodeStore::new()));
         MAY_BLOCK.set(true); // A real node opens its data directory on a blocking thread.
-        let folder = OpenFolder::open_with::<TokioRuntime>(strict, store, id, versions, limits).await;
+        let directory = DataDir::open_with::<TokioRuntime>(strict, store, id, versions, limits).await;
         MAY_BLOCK.set(false);
         let parts = ReplicaParts {
-            folder: folder.unwrap(),
+            directory: directory.unwrap(),
             transport: Arc::new(Network { from: id, ports: ports.clone() }),
             lost_peers: broadcast::channel(1).1,
             initial_cluster: (1..=voters)
@@ -143,7 +143,9 @@ impl Transport for Network {
             let passes = tokio::time::timeout(unacknowledged_max(lane), delays.wait_for(|delays| !delays));
             passes.await.is_ok().then_some(reply)
         }));
-        Box::pin(async { call.await.unwrap().ok().flatten().ok_or(CallError::NoAnswer("timed out".into())) })
+        Box::pin(async {
+            call.await.unwrap().ok().flatten().ok_or(CallError::NoResponse("timed out".into()))
+        })
     }
 }
 

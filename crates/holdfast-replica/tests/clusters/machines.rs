@@ -10,7 +10,7 @@ use holdfast_replica::start::{self, NodeOptions, NodeReplica, OpenError, StartMo
 
 /// The nodes' data directories and addresses, which persist across restarts.
 pub(crate) struct Machines {
-    pub(crate) folder: tempfile::TempDir,
+    pub(crate) directory: tempfile::TempDir,
     pub(crate) members: Vec<(u64, SocketAddr)>,
     /// Whether a node's address replaces a different one in the membership.
     pub(crate) announces: bool,
@@ -19,11 +19,11 @@ pub(crate) struct Machines {
 impl Machines {
     pub(crate) fn of(count: u64) -> Self {
         let members = (1..=count).map(|id| (id, test_support::reserve_port(Ipv4Addr::LOCALHOST))).collect();
-        Self { folder: tempfile::tempdir().unwrap(), members, announces: false }
+        Self { directory: tempfile::tempdir().unwrap(), members, announces: false }
     }
 
     pub(crate) fn data_dir(&self, id: u64) -> PathBuf {
-        self.folder.path().join(format!("node-{id}"))
+        self.directory.path().join(format!("node-{id}"))
     }
 
     pub(crate) async fn start(
@@ -59,7 +59,7 @@ impl Machines {
     ) -> Result<NodeReplica, OpenError> {
         eventually("a data directory is free", async || {
             match start::open(self.options(id, supported_versions, mode)).await {
-                Err(OpenError::Folder(why)) if why.contains("in use") => None,
+                Err(OpenError::Directory(why)) if why.contains("in use") => None,
                 opened => Some(opened),
             }
         })

@@ -148,7 +148,7 @@ async fn an_old_learner_blocks_the_upgrade_and_cannot_join_after_it() {
 async fn an_old_node_that_missed_the_upgrade_stops_with_a_remedy() {
     let (machines, mut nodes) = three(OLD).await;
     end(nodes.remove(2)).await;
-    let (dir, kept) = (machines.data_dir(3), machines.folder.path().join("kept"));
+    let (dir, kept) = (machines.data_dir(3), machines.directory.path().join("kept"));
     test_support::copy_dir(&dir, &kept);
     nodes.push(machines.start(3, NEW).await.unwrap());
     for at in 0..2 {

@@ -23,18 +23,18 @@ fn copy_log(from: &Path, to: &Path) {
     }
 }
 
-fn snapshots(folder: &Path) -> Vec<PathBuf> {
-    let files = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+fn snapshots(directory: &Path) -> Vec<PathBuf> {
+    let files = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path());
     files.filter(|file| file.file_name().unwrap().to_str().unwrap().starts_with("snap-")).collect()
 }
 
 /// A recovered node's log starts after its snapshot, so the snapshot is required.
-async fn remove_snapshot_and_await_another(folder: &Path) {
-    let removed = snapshots(folder);
+async fn remove_snapshot_and_await_another(directory: &Path) {
+    let removed = snapshots(directory);
     assert_eq!(removed.len(), 1);
     fs::remove_file(&removed[0]).unwrap();
     eventually("there is a snapshot again", async || {
-        let files = snapshots(folder);
+        let files = snapshots(directory);
         files.iter().any(|file| file.extension().is_some_and(|extension| extension == "hf")).then_some(())
     })
     .await;
@@ -45,7 +45,7 @@ async fn remove_snapshot_and_await_another(folder: &Path) {
 async fn a_node_with_lost_entries_is_recovered_and_accepts_joiners() {
     let mut machines = Machines::of(2);
     let joiner = machines.members.pop().unwrap();
-    let (folder, kept) = (machines.data_dir(1), machines.folder.path().join("kept"));
+    let (directory, kept) = (machines.data_dir(1), machines.directory.path().join("kept"));
     let start = async || {
         let node = machines.start(1, VersionRange::SUPPORTED).await?;
         is_ready(&node).await;
@@ -54,35 +54,35 @@ async fn a_node_with_lost_entries_is_recovered_and_accepts_joiners() {
     let node = start().await.unwrap();
     let fence = hold(&node, "db").await;
     end(node).await;
-    copy_log(&folder, &kept);
-    let kept_up_to = Recovery::look(&folder, 1).await.unwrap().findings().last_index;
+    copy_log(&directory, &kept);
+    let kept_up_to = Recovery::inspect(&directory, 1).await.unwrap().findings().last_index;
     eventually("the node store has seen later entries", async || {
         let node = start().await.unwrap();
         for number in 0..50 {
             hold(&node, &format!("later {number}")).await;
         }
         end(node).await;
-        let high_water_mark = SledNodeStore::open(&folder).unwrap().high_water_mark()?;
+        let high_water_mark = SledNodeStore::open(&directory).unwrap().high_water_mark()?;
         assert_eq!(high_water_mark.is_only_voter, Some(true));
         (high_water_mark.point.index > kept_up_to).then_some(())
     })
     .await;
-    copy_log(&kept, &folder);
+    copy_log(&kept, &directory);
     let refused = start().await.unwrap_err().to_string();
     assert!(
         refused.contains("the log has lost entries") && refused.contains("keep the data directory"),
         "{refused}"
     );
 
-    let recovery = Recovery::look(&folder, 1).await.unwrap();
+    let recovery = Recovery::inspect(&directory, 1).await.unwrap();
     assert_eq!(recovery.findings().last_index, kept_up_to);
     assert!(!recovery.findings().is_whole());
     let loss = recovery.findings().loss.as_ref().unwrap().fact();
     assert!(refused.contains(&loss), "{loss}");
     recovery.carry_out().await.unwrap();
-    assert!(Recovery::look(&folder, 1).await.unwrap().findings().is_whole());
+    assert!(Recovery::inspect(&directory, 1).await.unwrap().findings().is_whole());
     let node = start().await.unwrap();
-    remove_snapshot_and_await_another(&folder).await;
+    remove_snapshot_and_await_another(&directory).await;
     end(node).await;
     let node = start().await.unwrap();
     assert_eq!(holder(&node, "db").await, Some(fence));

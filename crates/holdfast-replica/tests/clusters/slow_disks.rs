@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};
-use holdfast_replica::requests::{Unanswered, WaitOutcome};
+use holdfast_replica::requests::{RequestError, WaitOutcome};
 use holdfast_replica::storage::log::LogLimits;
 use tokio::time::Instant;
 
@@ -146,6 +146,9 @@ async fn a_transfer_whose_reply_is_lost_moves_the_leadership_once() {
     let before = term(&nodes[0]);
     nodes[0].port.delays_replies.send_replace(true);
     let unknown = nodes[2].replica.transfer(None).await;
-    assert!(matches!(unknown, Err(ChangeFailure::Unanswered(Unanswered::UnknownOutcome(_)))), "{unknown:?}");
+    assert!(
+        matches!(unknown, Err(ChangeFailure::RequestError(RequestError::UnknownOutcome(_)))),
+        "{unknown:?}"
+    );
     assert_eq!(term(&nodes[2]), before + 1);
 }

@@ -97,7 +97,7 @@ async fn a_listed_node_that_hangs_does_not_keep_a_cluster_of_one_from_serving() 
 async fn a_moved_cluster_notices_its_old_machines_even_after_a_restart() {
     let (old, mut new) = (Machines::of(3), Machines::of(3));
     stop(old.start_all().await).await;
-    test_support::copy_dir(old.folder.path(), new.folder.path());
+    test_support::copy_dir(old.directory.path(), new.directory.path());
     new.announces = true;
     let moved = new.start_all().await;
     for node in &moved {

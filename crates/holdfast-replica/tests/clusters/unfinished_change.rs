@@ -2,7 +2,7 @@
 
 use holdfast_core::VersionRange;
 use holdfast_replica::leader::{ChangeFailure, ChangeRefusal, ForceMode};
-use holdfast_replica::requests::Unanswered;
+use holdfast_replica::requests::RequestError;
 use holdfast_replica::start::NodeReplica;
 
 use crate::machines::{Machines, end, eventually, is_ready, stop};
@@ -30,13 +30,13 @@ async fn the_next_leader_finishes_an_interrupted_removal() {
 
     // Nodes 1, 2 and 5 are a majority of the old voters, but 1 and 2 are not a majority of the new ones.
     let cut_short = nodes[0].remove(5, ForceMode::Forced).await;
-    assert!(matches!(cut_short, Err(ChangeFailure::Unanswered(_))), "{cut_short:?}");
+    assert!(matches!(cut_short, Err(ChangeFailure::RequestError(_))), "{cut_short:?}");
     let refused = nodes[0].remove(4, ForceMode::Forced).await;
     assert!(matches!(refused, Err(ChangeFailure::Refused(ChangeRefusal::InProgress))), "{refused:?}");
     // A repeated request has an unknown outcome, at any node.
     for node in &nodes[..2] {
         let again = node.remove(5, ForceMode::Forced).await;
-        let is_unknown = matches!(&again, Err(ChangeFailure::Unanswered(Unanswered::UnknownOutcome(_))));
+        let is_unknown = matches!(&again, Err(ChangeFailure::RequestError(RequestError::UnknownOutcome(_))));
         assert!(is_unknown, "node {}: {again:?}", node.node_id());
     }
     end(nodes.remove(0)).await;

@@ -19,9 +19,9 @@ async fn concurrent_calls_on_one_connection_get_their_own_responses() {
     let listening = Listening::start(1, echo()).await;
     let transport = TcpTransport::new(peering(2));
     let calls = (0..1000).map(|n: u32| call(&transport, &listening.address, n.to_string()));
-    let answers = join_all(calls.collect::<Vec<_>>()).await;
-    for (n, answer) in answers.into_iter().enumerate() {
-        assert_eq!(answer.unwrap(), n.to_string());
+    let responses = join_all(calls.collect::<Vec<_>>()).await;
+    for (n, response) in responses.into_iter().enumerate() {
+        assert_eq!(response.unwrap(), n.to_string());
     }
     let stats = listening.peering.stats();
     listening.stop().await;
@@ -35,9 +35,9 @@ async fn the_service_gets_the_caller_and_the_call_kind() {
     let service = serving(|from, kind, _| async move { format!("{from} {kind:?}").into() }.boxed());
     let listening = Listening::start(1, service).await;
     let transport = TcpTransport::new(peering(2));
-    let answer =
+    let response =
         transport.call(&listening.address, PeerLane::Forward, CallKind::Claim, Bytes::new(), LONG).await;
-    assert_eq!(answer.unwrap(), "2 Claim");
+    assert_eq!(response.unwrap(), "2 Claim");
 }
 
 #[tokio::test]
@@ -65,7 +65,7 @@ async fn a_response_over_the_limit_fails_only_its_own_call() {
         call(&transport, &listening.address, "long"),
         call(&transport, &listening.address, "short")
     );
-    assert!(matches!(long, Err(CallError::NoAnswer(text)) if text.contains("over the limit")));
+    assert!(matches!(long, Err(CallError::NoResponse(text)) if text.contains("over the limit")));
     assert_eq!(short.unwrap(), "short");
 }
 
@@ -89,8 +89,8 @@ async fn requests_start_in_call_order() {
     let mut calls: Vec<_> = (0..2000).map(|n| call(&transport, &listening.address, n.to_string())).collect();
     calls.reverse();
     let waits = calls.into_iter().map(tokio::spawn);
-    for answer in join_all(waits).await {
-        answer.unwrap().unwrap();
+    for response in join_all(waits).await {
+        response.unwrap().unwrap();
     }
     assert!(started.lock().unwrap().iter().copied().eq(0..2000));
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use holdfast_core::ClusterVersion;
-use holdfast_replica::network::handshake::{Reply, read_handshake};
+use holdfast_replica::network::handshake::{HandshakeResponse, read_handshake};
 use holdfast_replica::network::limits::QUEUE_LEN_MAX;
 use holdfast_replica::network::{TcpTransport, serve};
 use holdfast_replica::runtime::env::{CallError, CallKind, PeerAddress, PeerLane, Transport};
@@ -18,12 +18,12 @@ use tokio::time::timeout;
 
 use crate::support::{LONG, Listening, SOON, call, echo, identity, peering, serving, silent};
 
-fn is_not_sent<T>(answer: &Result<T, CallError>) -> bool {
-    matches!(answer, Err(CallError::NotSent(_)))
+fn is_not_sent<T>(response: &Result<T, CallError>) -> bool {
+    matches!(response, Err(CallError::NotSent(_)))
 }
 
-fn is_no_answer<T>(answer: &Result<T, CallError>) -> bool {
-    matches!(answer, Err(CallError::NoAnswer(_)))
+fn is_no_response<T>(response: &Result<T, CallError>) -> bool {
+    matches!(response, Err(CallError::NoResponse(_)))
 }
 
 /// A port that the kernel accepts connections on, but nothing reads from.
@@ -34,7 +34,7 @@ async fn unread_listener() -> (TcpListener, PeerAddress) {
 }
 
 /// Calls until there is an answer. Calls fail immediately while the transport waits to reconnect.
-async fn call_until_answered(transport: &TcpTransport, to: &PeerAddress) {
+async fn call_until_response(transport: &TcpTransport, to: &PeerAddress) {
     let trying = async {
         while call(transport, to, "again").await.is_err() {
             tokio::task::yield_now().await;
@@ -54,12 +54,12 @@ async fn calls_fail_immediately_when_the_peer_dies_and_later_reach_its_successor
     let address = listening.address.clone();
     listening.kill().await;
     for call in calls {
-        assert!(is_no_answer(&timeout(SOON, call).await.expect("long before its timeout")));
+        assert!(is_no_response(&timeout(SOON, call).await.expect("long before its timeout")));
     }
     assert!(is_not_sent(&call(&transport, &address, "nobody is there").await));
 
     let successor = Listening::start_at(&address.addr, 1, peering(1), echo()).await;
-    call_until_answered(&transport, &address).await;
+    call_until_response(&transport, &address).await;
     let stats = successor.peering.stats();
     assert_eq!(stats.lane(PeerLane::Consensus).accepts.get(), 1);
 }
@@ -95,11 +95,11 @@ async fn a_call_that_times_out_before_it_is_written_is_not_sent() {
     let mine = peering(2);
     let transport = TcpTransport::new(mine.clone());
     let short = Duration::from_millis(30);
-    let answer = transport.call(&address, PeerLane::Consensus, CallKind::Vote, "vote".into(), short).await;
-    assert_eq!(answer, Err(CallError::NotSent("timed out in the queue".to_owned())));
+    let response = transport.call(&address, PeerLane::Consensus, CallKind::Vote, "vote".into(), short).await;
+    assert_eq!(response, Err(CallError::NotSent("timed out in the queue".to_owned())));
     let stats = mine.stats();
     let lane = stats.lane(PeerLane::Consensus);
-    assert_eq!((lane.calls_not_sent.get(), lane.calls_no_answer.get()), (1, 0));
+    assert_eq!((lane.calls_not_sent.get(), lane.calls_no_response.get()), (1, 0));
 }
 
 #[tokio::test]
@@ -125,12 +125,12 @@ async fn a_timeout_after_the_write_fails_only_its_own_call() {
     let other = call(&transport, &listening.address, "other");
     requests.recv().await.unwrap();
     let short = Duration::from_millis(100);
-    let answer =
+    let response =
         transport.call(&listening.address, PeerLane::Consensus, CallKind::Vote, "v".into(), short).await;
-    assert_eq!(answer, Err(CallError::NoAnswer("timed out".to_owned())));
+    assert_eq!(response, Err(CallError::NoResponse("timed out".to_owned())));
     let stats = mine.stats();
     let lane = stats.lane(PeerLane::Consensus);
-    assert_eq!((lane.calls_not_sent.get(), lane.calls_no_answer.get(), lane.disconnects.get()), (0, 1, 0));
+    assert_eq!((lane.calls_not_sent.get(), lane.calls_no_response.get(), lane.disconnects.get()), (0, 1, 0));
     assert!(other.now_or_never().is_none());
 }
 
@@ -161,16 +161,17 @@ async fn a_peer_that_stops_reading_does_not_hold_calls_until_their_timeouts() {
     let body = Bytes::from(vec![0; 4 * 1024 * 1024]);
     let calls: Vec<_> = (0..8).map(|_| call(&transport, &address, body.clone())).collect();
     let _unread = greet_and_read_no_more(&listener).await;
-    let answers = timeout(SOON, join_all(calls)).await.expect("long before their timeouts");
-    assert!(is_no_answer(&answers[0]), "written, at least in part");
-    assert!(is_not_sent(&answers[7]), "never left the queue");
+    let responses = timeout(SOON, join_all(calls)).await.expect("long before their timeouts");
+    assert!(is_no_response(&responses[0]), "written, at least in part");
+    assert!(is_not_sent(&responses[7]), "never left the queue");
 }
 
 /// Accepts a connection and its handshake, then stops reading.
 async fn greet_and_read_no_more(listener: &TcpListener) -> TcpStream {
     let (mut stream, _) = listener.accept().await.unwrap();
     read_handshake(&mut stream).await.unwrap();
-    let reply = Reply::Accepted { version: ClusterVersion::FIRST, hello: identity(1, Some(7)).hello() };
+    let reply =
+        HandshakeResponse::Accepted { version: ClusterVersion::FIRST, hello: identity(1, Some(7)).hello() };
     stream.write_all(&reply.encode()).await.unwrap();
     stream
 }
@@ -201,7 +202,7 @@ async fn a_shutdown_fails_current_and_later_calls() {
     let under_way = call(&transport, &listening.address, "");
     requests.recv().await.unwrap();
     transport.shutdown().await;
-    assert!(is_no_answer(&under_way.await));
+    assert!(is_no_response(&under_way.await));
     assert!(is_not_sent(&call(&transport, &listening.address, "").await));
 }
 
@@ -213,7 +214,7 @@ async fn dropping_the_transport_fails_calls_under_way() {
     let under_way = call(&transport, &listening.address, "");
     requests.recv().await.unwrap();
     drop(transport);
-    assert!(is_no_answer(&timeout(SOON, under_way).await.unwrap()));
+    assert!(is_no_response(&timeout(SOON, under_way).await.unwrap()));
 }
 
 #[tokio::test]
@@ -245,7 +246,7 @@ async fn a_stopping_listener_drains_its_requests_up_to_a_timeout() {
     release.notify_one();
     let [soon, never] = calls;
     assert_eq!(soon.await.unwrap(), "soon");
-    assert!(is_no_answer(&timeout(SOON, never).await.unwrap()));
+    assert!(is_no_response(&timeout(SOON, never).await.unwrap()));
     stopping.await.unwrap();
     assert!(is_not_sent(&transport.call(&address, PeerLane::Bulk, CallKind::Status, "".into(), LONG).await));
 }

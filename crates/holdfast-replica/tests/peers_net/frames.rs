@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
 use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::network::frame::{self, Frame, FrameRole, HEADER_LEN};
-use holdfast_replica::network::handshake::{Opening, Reply, read_handshake};
+use holdfast_replica::network::handshake::{HandshakeRequest, HandshakeResponse, read_handshake};
 use holdfast_replica::network::limits::{ANCESTORS_MAX, BOOTS_MAX};
 use holdfast_replica::network::{BootRecord as Opened, ClusterAncestry, Hello};
 use proptest::prelude::*;
@@ -12,7 +12,8 @@ use proptest::prelude::*;
 const BODY_LEN_MAX: usize = 100_000;
 
 fn frames() -> impl Strategy<Value = Frame> {
-    let role = prop_oneof![Just(FrameRole::Request), Just(FrameRole::Answer), Just(FrameRole::Failure)];
+    let role =
+        prop_oneof![Just(FrameRole::Request), Just(FrameRole::CommandOutput), Just(FrameRole::Failure)];
     let body = prop_oneof![
         9 => proptest::collection::vec(any::<u8>(), 0..200),
         1 => proptest::collection::vec(any::<u8>(), 0..BODY_LEN_MAX),
@@ -60,24 +61,19 @@ fn origins() -> impl Strategy<Value = Option<ClusterAncestry>> {
     )
 }
 
-fn boots() -> impl Strategy<Value = Opening> {
-    (any::<u8>(), any::<u64>(), any::<u64>(), hellos()).prop_map(|(lane, to, connection, hello)| Opening {
-        lane,
-        to,
-        connection,
-        hello,
-    })
+fn boots() -> impl Strategy<Value = HandshakeRequest> {
+    (any::<u8>(), any::<u64>(), any::<u64>(), hellos())
+        .prop_map(|(lane, to, connection, hello)| HandshakeRequest { lane, to, connection, hello })
 }
 
-fn replies() -> impl Strategy<Value = Reply> {
+fn replies() -> impl Strategy<Value = HandshakeResponse> {
     prop_oneof![
-        (any::<u16>(), hellos())
-            .prop_map(|(version, hello)| Reply::Accepted { version: ClusterVersion(version), hello }),
-        (1..=u8::MAX, "[ -~]{0,512}", origins()).prop_map(|(code, text, ancestry)| Reply::Refused {
-            code,
-            text,
-            ancestry
+        (any::<u16>(), hellos()).prop_map(|(version, hello)| HandshakeResponse::Accepted {
+            version: ClusterVersion(version),
+            hello
         }),
+        (1..=u8::MAX, "[ -~]{0,512}", origins())
+            .prop_map(|(code, text, ancestry)| HandshakeResponse::Refused { code, text, ancestry }),
     ]
 }
 
@@ -137,8 +133,8 @@ proptest! {
 
     #[test]
     fn handshakes_survive_the_wire(opening in boots(), reply in replies()) {
-        prop_assert_eq!(Opening::decode(&body_of(&opening.encode()).unwrap()), Ok(opening));
-        prop_assert_eq!(Reply::decode(&body_of(&reply.encode()).unwrap()), Ok(reply));
+        prop_assert_eq!(HandshakeRequest::decode(&body_of(&opening.encode()).unwrap()), Ok(opening));
+        prop_assert_eq!(HandshakeResponse::decode(&body_of(&reply.encode()).unwrap()), Ok(reply));
     }
 
     #[test]
@@ -157,6 +153,6 @@ proptest! {
     fn arbitrary_bytes_do_not_decode_as_a_handshake(bytes in proptest::collection::vec(any::<u8>(), 0..500)) {
         prop_assert!(body_of(&bytes).is_none());
         // Garbage with a valid checksum must not cause a panic either.
-        let _ = (Opening::decode(&bytes), Reply::decode(&bytes));
+        let _ = (HandshakeRequest::decode(&bytes), HandshakeResponse::decode(&bytes));
     }
 }

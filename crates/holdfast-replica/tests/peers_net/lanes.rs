@@ -32,6 +32,6 @@ async fn a_blocked_bulk_lane_does_not_delay_consensus_calls() {
     let forwarded = (0..100).map(|_| {
         transport.call(&listening.address, PeerLane::Forward, CallKind::Propose, "batch".into(), LONG)
     });
-    let answers = timeout(SOON, join_all(forwarded)).await.unwrap();
-    assert!(answers.iter().all(Result::is_ok));
+    let responses = timeout(SOON, join_all(forwarded)).await.unwrap();
+    assert!(responses.iter().all(Result::is_ok));
 }

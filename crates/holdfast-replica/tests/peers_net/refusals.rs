@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use holdfast_core::ClusterVersion;
-use holdfast_replica::network::handshake::{Opening, Reply};
+use holdfast_replica::network::handshake::{HandshakeRequest, HandshakeResponse};
 use holdfast_replica::network::{
     ClusterAncestry, Hello, PeerDirectory, PeerIdentity, Peering, Refusal, RefusalReason, TcpTransport,
 };
@@ -32,13 +32,13 @@ fn strict_peering(ours: Arc<PeerIdentity>) -> Peering {
     Peering::new(ours, Arc::new(directory))
 }
 
-/// Asserts that node 1 of cluster 7 rejects the opening, counts the refusal, and keeps serving other peers.
-async fn is_refused(reason: RefusalReason, change: impl FnOnce(&mut Opening)) {
+/// Asserts that node 1 of cluster 7 rejects the handshake request, counts the refusal, and keeps serving other peers.
+async fn is_refused(reason: RefusalReason, change: impl FnOnce(&mut HandshakeRequest)) {
     let listening = Listening::start_as(1, strict_peering(identity(1, Some(7))), echo()).await;
     let mut opening = opening();
     change(&mut opening);
     let (stream, reply) = greet_raw(listening.socket_addr(), &opening.encode()).await;
-    let Reply::Refused { code, text, .. } = reply else { panic!("{reply:?}") };
+    let HandshakeResponse::Refused { code, text, .. } = reply else { panic!("{reply:?}") };
     assert_eq!(RefusalReason::from_number(code), Some(reason), "{text}");
     assert!(!text.is_empty());
     closed(stream).await;
@@ -101,7 +101,7 @@ async fn a_peer_with_a_wider_version_range_is_accepted_at_our_version() {
     let mut newer = opening();
     newer.hello.supported_versions = version_range(1, 9);
     let (_stream, reply) = greet_raw(listening.socket_addr(), &newer.encode()).await;
-    let Reply::Accepted { version, hello } = reply else { panic!("{reply:?}") };
+    let HandshakeResponse::Accepted { version, hello } = reply else { panic!("{reply:?}") };
     assert_eq!((version, hello), (ClusterVersion::FIRST, identity(1, Some(7)).hello()));
 }
 
@@ -113,7 +113,7 @@ async fn unknown_extensions_are_ignored() {
     let mut message = [&plain[..8], &u16::try_from(body.len()).unwrap().to_le_bytes(), &body].concat();
     message.extend(crc32c::crc32c(&message).to_le_bytes());
     let (_stream, reply) = greet_raw(listening.socket_addr(), &message).await;
-    assert!(matches!(reply, Reply::Accepted { .. }), "{reply:?}");
+    assert!(matches!(reply, HandshakeResponse::Accepted { .. }), "{reply:?}");
 }
 
 #[tokio::test]
@@ -147,12 +147,12 @@ async fn a_caller_refuses_a_wiped_peer_that_accepts_it() {
 #[tokio::test]
 async fn an_older_connection_is_refused_while_a_newer_one_is_open() {
     let listening = Listening::start(1, echo()).await;
-    let newer = accepted(listening.socket_addr(), &Opening { connection: 5, ..opening() }).await;
-    let older = Opening { connection: 4, ..opening() };
+    let newer = accepted(listening.socket_addr(), &HandshakeRequest { connection: 5, ..opening() }).await;
+    let older = HandshakeRequest { connection: 4, ..opening() };
     let (_stream, reply) = greet_raw(listening.socket_addr(), &older.encode()).await;
-    let Reply::Refused { code, .. } = reply else { panic!("{reply:?}") };
+    let HandshakeResponse::Refused { code, .. } = reply else { panic!("{reply:?}") };
     assert_eq!(code, RefusalReason::Stale as u8);
-    let other_lane = Opening { lane: 2, ..older };
+    let other_lane = HandshakeRequest { lane: 2, ..older };
     accepted(listening.socket_addr(), &other_lane).await;
     drop(newer);
 }
@@ -161,7 +161,7 @@ async fn an_older_connection_is_refused_while_a_newer_one_is_open() {
 async fn a_newer_connection_of_the_same_node_and_lane_replaces_the_older_one() {
     let listening = Listening::start(1, echo()).await;
     let mut lost = listening.peering.disconnects();
-    let older = accepted(listening.socket_addr(), &Opening { connection: 5, ..opening() }).await;
+    let older = accepted(listening.socket_addr(), &HandshakeRequest { connection: 5, ..opening() }).await;
     let mut rebooted = opening();
     rebooted.hello.boot += 1;
     let mut newer = accepted(listening.socket_addr(), &rebooted).await;
@@ -186,8 +186,8 @@ async fn clusters_form(callees: u128, callers: u128) -> Result<Bytes, CallError>
 
 #[tokio::test]
 async fn nodes_that_formed_different_clusters_disconnect() {
-    let answer = clusters_form(7, 8).await;
-    assert!(matches!(answer, Err(CallError::NotSent(text)) if text.contains("other_cluster")));
+    let response = clusters_form(7, 8).await;
+    assert!(matches!(response, Err(CallError::NotSent(text)) if text.contains("other_cluster")));
 }
 
 #[tokio::test]
@@ -241,7 +241,7 @@ async fn an_inquiry_gets_the_nodes_identity_and_nothing_else() {
             TcpTransport::new(Peering::new(identity(2, cluster), Arc::new(|_: &Hello| Ok(()))));
         let ask = |kind| foreign_node.call(&listening.address, PeerLane::Inquiry, kind, "who?".into(), SOON);
         assert_eq!(ask(CallKind::Introduce).await.unwrap(), "who?");
-        assert!(matches!(ask(CallKind::Vote).await, Err(CallError::NoAnswer(_))));
+        assert!(matches!(ask(CallKind::Vote).await, Err(CallError::NoResponse(_))));
     }
 }
 

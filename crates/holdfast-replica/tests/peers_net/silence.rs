@@ -42,9 +42,9 @@ async fn a_peer_that_does_not_respond_gets_one_new_connection_per_silence() {
     let stats = listening.peering.stats();
     let begun = Instant::now();
     eventually(LONG, "a third connection is opened", async || {
-        let answer =
+        let response =
             transport.call(&listening.address, PeerLane::Consensus, CallKind::Append, "".into(), SHORT);
-        assert!(answer.await.is_err());
+        assert!(response.await.is_err());
         (stats.lane(PeerLane::Consensus).accepts.get() >= 3).then_some(())
     })
     .await;

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::network::frame::{self, Frame, FrameRole};
-use holdfast_replica::network::handshake::{Opening, Reply, read_handshake};
+use holdfast_replica::network::handshake::{HandshakeRequest, HandshakeResponse, read_handshake};
 use holdfast_replica::network::{Hello, PeerIdentity, Peering, RefusalReason, TcpTransport, serve};
 use holdfast_replica::runtime::env::{
     CallError, CallKind, NodeId, PeerAddress, PeerLane, PeerService, Transport,
@@ -140,22 +140,22 @@ pub fn call(
 }
 
 /// A valid opening from node 2 of cluster 7 to node 1.
-pub fn opening() -> Opening {
-    Opening { lane: CONSENSUS, to: 1, connection: 0, hello: identity(2, Some(7)).hello() }
+pub fn opening() -> HandshakeRequest {
+    HandshakeRequest { lane: CONSENSUS, to: 1, connection: 0, hello: identity(2, Some(7)).hello() }
 }
 
 /// Sends the bytes of a handshake and reads the reply.
-pub async fn greet_raw(to: SocketAddr, bytes: &[u8]) -> (TcpStream, Reply) {
+pub async fn greet_raw(to: SocketAddr, bytes: &[u8]) -> (TcpStream, HandshakeResponse) {
     let mut stream = TcpStream::connect(to).await.unwrap();
     stream.write_all(bytes).await.unwrap();
     let body = read_handshake(&mut stream).await.unwrap();
-    (stream, Reply::decode(&body).unwrap())
+    (stream, HandshakeResponse::decode(&body).unwrap())
 }
 
 /// An accepted connection to write raw frames to.
-pub async fn accepted(to: SocketAddr, opening: &Opening) -> TcpStream {
+pub async fn accepted(to: SocketAddr, opening: &HandshakeRequest) -> TcpStream {
     let (stream, reply) = greet_raw(to, &opening.encode()).await;
-    assert!(matches!(reply, Reply::Accepted { .. }), "{reply:?}");
+    assert!(matches!(reply, HandshakeResponse::Accepted { .. }), "{reply:?}");
     stream
 }
 

@@ -11,19 +11,19 @@ use test_support::PATIENCE;
 use crate::support::{Listening, call, echo, peering, silent};
 
 /// A node's certificate directory with its own CA.
-fn folder() -> TempDir {
-    let folder = TempDir::new().unwrap();
-    let ca = Authority::create(folder.path(), Validity::days(1)).unwrap();
-    ca.issue(&Subject::node("n", &[]).unwrap(), Validity::days(1), folder.path()).unwrap();
-    folder
+fn directory() -> TempDir {
+    let directory = TempDir::new().unwrap();
+    let ca = Authority::create(directory.path(), Validity::days(1)).unwrap();
+    ca.issue(&Subject::node("n", &[]).unwrap(), Validity::days(1), directory.path()).unwrap();
+    directory
 }
 
 async fn pair(
     dials: (&TempDir, Option<TlsMode>),
     listens: (&TempDir, Option<TlsMode>),
 ) -> (TcpTransport, Listening) {
-    let [dials, listens] = [dials, listens].map(|(folder, mode)| {
-        mode.map(|mode| NodeTls::open(folder.path(), mode, RoleNames::default()).unwrap())
+    let [dials, listens] = [dials, listens].map(|(directory, mode)| {
+        mode.map(|mode| NodeTls::open(directory.path(), mode, RoleNames::default()).unwrap())
     });
     (
         TcpTransport::new(peering(2).with_tls(dials)),
@@ -33,14 +33,14 @@ async fn pair(
 
 #[tokio::test]
 async fn nodes_connect_unless_one_requires_tls_and_the_other_has_none() {
-    let (folder, modes) = (folder(), [None, Some(Both), Some(Only)]);
+    let (directory, modes) = (directory(), [None, Some(Both), Some(Only)]);
     for case in modes.into_iter().flat_map(|dials| modes.map(|listens| (dials, listens))) {
-        let (transport, node) = pair((&folder, case.0), (&folder, case.1)).await;
-        let answer = call(&transport, &node.address, "hello").await.map_err(|error| error.to_string());
+        let (transport, node) = pair((&directory, case.0), (&directory, case.1)).await;
+        let response = call(&transport, &node.address, "hello").await.map_err(|error| error.to_string());
         match case {
-            (None, Some(Only)) => assert!(answer.unwrap_err().contains("--certs")),
-            (Some(Only), None) => assert!(answer.unwrap_err().contains("--tls both")),
-            _ => assert_eq!(answer.unwrap(), "hello", "{case:?}"),
+            (None, Some(Only)) => assert!(response.unwrap_err().contains("--certs")),
+            (Some(Only), None) => assert!(response.unwrap_err().contains("--tls both")),
+            _ => assert_eq!(response.unwrap(), "hello", "{case:?}"),
         }
         let listed = node.peering.stats().plain_callers.list();
         assert_eq!(listed.len(), usize::from(case == (None, Some(Both))), "{case:?}");
@@ -49,24 +49,24 @@ async fn nodes_connect_unless_one_requires_tls_and_the_other_has_none() {
 
 #[tokio::test]
 async fn a_certificate_that_either_side_refuses_causes_no_fallback_to_plain() {
-    let (ours, theirs) = (folder(), folder());
+    let (ours, theirs) = (directory(), directory());
     let error = async || {
         let (transport, node) = pair((&ours, Some(Both)), (&theirs, Some(Both))).await;
         call(&transport, &node.address, "hello").await.unwrap_err().to_string()
     };
     assert!(error().await.contains("not issued by a trusted CA"));
-    let both = [&ours, &theirs].map(|folder| std::fs::read(folder.path().join("ca.crt")).unwrap());
+    let both = [&ours, &theirs].map(|directory| std::fs::read(directory.path().join("ca.crt")).unwrap());
     std::fs::write(ours.path().join("ca.crt"), both.concat()).unwrap();
     assert!(error().await.contains("rejected our certificate"));
 }
 
 #[tokio::test]
 async fn bodies_larger_than_the_socket_buffers_arrive_whole() {
-    let folder = folder();
-    let (transport, node) = pair((&folder, Some(Only)), (&folder, Some(Only))).await;
+    let directory = directory();
+    let (transport, node) = pair((&directory, Some(Only)), (&directory, Some(Only))).await;
     let bodies = [1, 2, 3].map(|byte| Bytes::from(vec![byte; 3 << 20]));
-    let answers = join_all(bodies.clone().map(|body| call(&transport, &node.address, body))).await;
-    assert!(answers.into_iter().map(Result::unwrap).eq(bodies));
+    let responses = join_all(bodies.clone().map(|body| call(&transport, &node.address, body))).await;
+    assert!(responses.into_iter().map(Result::unwrap).eq(bodies));
 }
 
 #[tokio::test]
@@ -86,7 +86,7 @@ async fn either_side_closes_an_open_connection_when_the_other_is_revoked() {
         requests.recv().await.unwrap();
 
         ca.revoke(&root.path().join(revoked)).unwrap();
-        ca.update_lists(&[informed.folder().to_owned()]).unwrap();
+        ca.update_lists(&[informed.directory().to_owned()]).unwrap();
         informed.reload().unwrap();
         let error = tokio::time::timeout(PATIENCE, pending).await.unwrap().unwrap_err().to_string();
         assert!(error.contains("connection to node 1"), "{revoked}: {error}");

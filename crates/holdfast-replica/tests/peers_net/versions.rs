@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex};
 
 use holdfast_core::ClusterVersion;
-use holdfast_replica::network::handshake::Reply;
+use holdfast_replica::network::handshake::HandshakeResponse;
 use holdfast_replica::network::{
     Hello, PeerDirectory, PeerIdentity, Peering, Refusal, RefusalReason, TcpTransport,
 };
@@ -54,8 +54,8 @@ async fn connect(
     let ((listening, at_1), (calling, at_2)) = (peering(side(1, ours)), peering(side(2, theirs)));
     let listening = Listening::start_as(1, listening, echo()).await;
     let refused = match call(&TcpTransport::new(calling), &listening.address, "hi").await {
-        Ok(answer) => {
-            assert_eq!(answer, "hi");
+        Ok(response) => {
+            assert_eq!(response, "hi");
             None
         }
         Err(CallError::NotSent(_)) => {
@@ -129,6 +129,6 @@ async fn an_accepted_peer_is_told_the_newest_common_version() {
     let mut theirs = opening();
     theirs.hello.supported_versions = version_range(1, 2);
     let (_stream, reply) = greet_raw(listening.socket_addr(), &theirs.encode()).await;
-    let Reply::Accepted { version, hello } = reply else { panic!("{reply:?}") };
+    let HandshakeResponse::Accepted { version, hello } = reply else { panic!("{reply:?}") };
     assert_eq!((version, hello.supported_versions), (ClusterVersion(2), version_range(1, 3)));
 }

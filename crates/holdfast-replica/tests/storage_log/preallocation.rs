@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use holdfast_replica::storage::disk::FolderDisk;
+use holdfast_replica::storage::disk::DirectoryDisk;
 use holdfast_replica::storage::log::{Log, LogRecord, OpenReport};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
@@ -14,20 +14,20 @@ const SEGMENT: &str = "log-00000000000000000001.hf";
 /// About the size of an entry with one acquire.
 const SHORT: usize = 100;
 
-async fn open(folder: &Path) -> (Log, OpenReport) {
-    Log::open(Arc::new(FolderDisk::open(folder).unwrap()), 1).await.unwrap()
+async fn open(directory: &Path) -> (Log, OpenReport) {
+    Log::open(Arc::new(DirectoryDisk::open(directory).unwrap()), 1).await.unwrap()
 }
 
 struct RunningLog {
     log: Log,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl RunningLog {
     /// A log whose first entry has `payload_len` bytes.
     async fn with_entry(payload_len: usize) -> Self {
-        let folder = tempfile::tempdir().unwrap();
-        let running = Self { log: open(folder.path()).await.0, folder };
+        let directory = tempfile::tempdir().unwrap();
+        let running = Self { log: open(directory.path()).await.0, directory };
         running.append(payload_len).await;
         running
     }
@@ -44,7 +44,7 @@ impl RunningLog {
     }
 
     fn segment(&self) -> PathBuf {
-        self.folder.path().join(SEGMENT)
+        self.directory.path().join(SEGMENT)
     }
 
     /// Opens a copy of the segment as a kill would leave it, changed by `damage`.

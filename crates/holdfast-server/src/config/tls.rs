@@ -18,7 +18,7 @@ pub(super) fn resolve(
         operators: patterns(operator_names).map_err(|what| ("operator_names", what))?,
     };
     match certs {
-        Some(folder) => NodeTls::open(&folder, mode.unwrap_or(TlsMode::Only), roles)
+        Some(directory) => NodeTls::open(&directory, mode.unwrap_or(TlsMode::Only), roles)
             .map(Some)
             .map_err(|error| ("certs", format!("cannot be used: {error}"))),
         None if mode.is_none() && roles == RoleNames::default() => Ok(None),

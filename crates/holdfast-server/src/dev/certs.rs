@@ -16,18 +16,18 @@ pub(super) struct DevCerts {
 impl DevCerts {
     /// Issues new certificates. A data directory that is used again keeps its CA.
     pub(super) fn issue(data_dir: &Path, address: IpAddr) -> Result<Self, FolderError> {
-        let folder = data_dir.join("certs");
-        let folder = std::path::absolute(&folder).unwrap_or(folder);
-        let ca = match folder.join(CA_KEY).exists() {
-            true => Authority::open(&folder)?,
-            false => Authority::create(&folder, Validity::days(3_650))?,
+        let directory = data_dir.join("certs");
+        let directory = std::path::absolute(&directory).unwrap_or(directory);
+        let ca = match directory.join(CA_KEY).exists() {
+            true => Authority::open(&directory)?,
+            false => Authority::create(&directory, Validity::days(3_650))?,
         };
-        let certs = Self { node: folder.join("node"), operator: folder.join("operator") };
+        let certs = Self { node: directory.join("node"), operator: directory.join("operator") };
         let address = address.to_string();
-        for (subject, folder) in
+        for (subject, directory) in
             [(Subject::node("node", &[&address]), &certs.node), (Subject::operator("dev"), &certs.operator)]
         {
-            ca.issue(&subject.expect("the names are valid"), Validity::days(365), folder)?;
+            ca.issue(&subject.expect("the names are valid"), Validity::days(365), directory)?;
         }
         Ok(certs)
     }

@@ -21,10 +21,10 @@ impl PortLayout {
     ///
     /// # Errors
     /// The refusal says how the cluster can be started, if it can.
-    pub(super) fn check(self, folder: &Path) -> Result<(), ServeError> {
-        let stored = match Self::load(folder)? {
+    pub(super) fn check(self, directory: &Path) -> Result<(), ServeError> {
+        let stored = match Self::load(directory)? {
             Some(stored) if stored == self && self.base_port != 0 => return Ok(()),
-            None if self.base_port != 0 || !folder.join("node-1").exists() => return Ok(()),
+            None if self.base_port != 0 || !directory.join("node-1").exists() => return Ok(()),
             stored => stored,
         };
         let advice = match stored {
@@ -38,7 +38,7 @@ impl PortLayout {
             ),
             None => "on unknown ports: pass its original --base-port, or use another data directory".into(),
         };
-        let what = format!("{} already contains a cluster that was started {advice}", folder.display());
+        let what = format!("{} already contains a cluster that was started {advice}", directory.display());
         Err(ServeError::Refused(what))
     }
 
@@ -46,17 +46,17 @@ impl PortLayout {
     ///
     /// # Errors
     /// Fails if the directory cannot be created or written to.
-    pub(super) fn save(self, folder: &Path) -> Result<(), ServeError> {
+    pub(super) fn save(self, directory: &Path) -> Result<(), ServeError> {
         let Self { nodes, base_port } = self;
-        std::fs::create_dir_all(folder).map_err(ServeError::Folder)?;
-        std::fs::write(folder.join(FILE), format!("{nodes} {base_port}\n")).map_err(ServeError::Folder)
+        std::fs::create_dir_all(directory).map_err(ServeError::Directory)?;
+        std::fs::write(directory.join(FILE), format!("{nodes} {base_port}\n")).map_err(ServeError::Directory)
     }
 
-    fn load(folder: &Path) -> Result<Option<Self>, ServeError> {
-        let text = match std::fs::read_to_string(folder.join(FILE)) {
+    fn load(directory: &Path) -> Result<Option<Self>, ServeError> {
+        let text = match std::fs::read_to_string(directory.join(FILE)) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(ServeError::Folder(error)),
+            Err(error) => return Err(ServeError::Directory(error)),
         };
         let numbers = text.trim_end().split_once(' ');
         // A truncated file is ignored.
@@ -70,41 +70,41 @@ impl PortLayout {
 mod tests {
     use super::*;
 
-    fn refusal(shape: PortLayout, folder: &Path) -> String {
-        shape.check(folder).unwrap_err().to_string()
+    fn refusal(shape: PortLayout, directory: &Path) -> String {
+        shape.check(directory).unwrap_err().to_string()
     }
 
     #[test]
     fn a_dev_cluster_restarts_only_with_its_original_nodes_and_ports() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let first = PortLayout { nodes: 3, base_port: 7301 };
-        first.check(folder.path()).unwrap();
-        first.save(folder.path()).unwrap();
-        first.check(folder.path()).unwrap();
+        first.check(directory.path()).unwrap();
+        first.save(directory.path()).unwrap();
+        first.check(directory.path()).unwrap();
         for other in [
             PortLayout { base_port: 0, ..first },
             PortLayout { base_port: 7401, ..first },
             PortLayout { nodes: 1, ..first },
         ] {
-            assert!(refusal(other, folder.path()).contains("--nodes 3 --base-port 7301"), "{other:?}");
+            assert!(refusal(other, directory.path()).contains("--nodes 3 --base-port 7301"), "{other:?}");
         }
     }
 
     #[test]
     fn a_cluster_on_free_ports_does_not_start_again() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let free = PortLayout { nodes: 3, base_port: 0 };
-        free.check(folder.path()).unwrap();
-        free.save(folder.path()).unwrap();
+        free.check(directory.path()).unwrap();
+        free.save(directory.path()).unwrap();
         for again in [free, PortLayout { base_port: 7301, ..free }] {
-            assert!(refusal(again, folder.path()).contains("use another data directory"), "{again:?}");
+            assert!(refusal(again, directory.path()).contains("use another data directory"), "{again:?}");
         }
     }
 
     #[test]
     fn free_ports_are_refused_for_a_node_of_unknown_ports() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::create_dir(folder.path().join("node-1")).unwrap();
-        assert!(refusal(PortLayout { nodes: 3, base_port: 0 }, folder.path()).contains("--base-port"));
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::create_dir(directory.path().join("node-1")).unwrap();
+        assert!(refusal(PortLayout { nodes: 3, base_port: 0 }, directory.path()).contains("--base-port"));
     }
 }

@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, HeaderValue};
 use axum::response::Response;
 use bytes::Bytes;
-use holdfast_service::{Acquired, Delivery, Granted, ServiceResult};
+use holdfast_service::{AcquireResult, Delivery, Granted, ServiceResult};
 use http_body::{Frame, SizeHint};
 use serde::Serialize;
 
@@ -30,11 +30,11 @@ pub(crate) fn typed(content_type: &'static str, body: impl Into<Body>) -> Respon
 /// The caller boxes the acquire, so that its memory is freed before the wait.
 pub(crate) async fn await_grant<'a, G>(
     call: &Call,
-    acquire: Pin<Box<impl Future<Output = ServiceResult<Acquired<'a, G>>>>>,
+    acquire: Pin<Box<impl Future<Output = ServiceResult<AcquireResult<'a, G>>>>>,
 ) -> ServiceResult<Granted<G>> {
     let wait = match acquire.await? {
-        Acquired::Granted(granted) => return Ok(granted),
-        Acquired::Queued(wait) => wait,
+        AcquireResult::Granted(granted) => return Ok(granted),
+        AcquireResult::Queued(wait) => wait,
     };
     call.connection.park(wait).await
 }

@@ -18,14 +18,14 @@ impl AcceptLoopProbe {
 
     /// Resolves to true when the loop answers, and to false if it has ended.
     pub(crate) async fn responds(&self) -> bool {
-        let (answer, answered) = oneshot::channel();
-        self.0.send(answer).await.is_ok() && answered.await.is_ok()
+        let (response, responded) = oneshot::channel();
+        self.0.send(response).await.is_ok() && responded.await.is_ok()
     }
 }
 
 impl ProbeResponder {
     /// Answers the next probe. Cancel-safe.
-    pub(super) async fn answer_next(&mut self) {
+    pub(super) async fn respond_to_next(&mut self) {
         match self.0.recv().await {
             Some(asked) => {
                 let _ = asked.send(()); // The probe may have been cancelled.
@@ -46,8 +46,8 @@ mod tests {
         let (probe, mut responder) = AcceptLoopProbe::new();
         assert!(probe.responds().now_or_never().is_none(), "nobody answers");
         let (responds, ()) = tokio::join!(probe.responds(), async {
-            responder.answer_next().await; // The cancelled probe.
-            responder.answer_next().await;
+            responder.respond_to_next().await; // The cancelled probe.
+            responder.respond_to_next().await;
         });
         assert!(responds);
         drop(responder);

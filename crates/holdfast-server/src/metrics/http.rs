@@ -57,7 +57,7 @@ impl HttpMetrics {
 #[derive(Debug)]
 pub(crate) struct RouteMetrics {
     in_flight: AtomicU64,
-    answers: [AtomicU64; CODES],
+    responses: [AtomicU64; CODES],
     hung_up: AtomicU64,
     buckets: [AtomicU64; BOUNDS.len()],
     sum_us: AtomicU64,
@@ -67,7 +67,7 @@ impl Default for RouteMetrics {
     fn default() -> Self {
         Self {
             in_flight: AtomicU64::new(0),
-            answers: array::from_fn(|_| AtomicU64::new(0)),
+            responses: array::from_fn(|_| AtomicU64::new(0)),
             hung_up: AtomicU64::new(0),
             buckets: Default::default(),
             sum_us: AtomicU64::new(0),
@@ -77,16 +77,16 @@ impl Default for RouteMetrics {
 
 impl RouteMetrics {
     pub(crate) fn begin(&self) -> RequestCounter<'_> {
-        RequestCounter { _in_flight: GaugeGuard::new(&self.in_flight), route: self, is_answered: false }
+        RequestCounter { _in_flight: GaugeGuard::new(&self.in_flight), route: self, has_response: false }
     }
 
     /// Status, code and count of the successes, and of each error that has occurred.
-    fn answers(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
+    fn responses(&self) -> impl Iterator<Item = (String, &'static str, u64)> {
         let errors = ErrorCode::ALL.into_iter().filter_map(|code| {
-            let count = self.answers[code as usize + 1].load(Relaxed);
+            let count = self.responses[code as usize + 1].load(Relaxed);
             (count > 0).then(|| (code.status().to_string(), code.as_str(), count))
         });
-        std::iter::once(("200".into(), "ok", self.answers[0].load(Relaxed))).chain(errors)
+        std::iter::once(("200".into(), "ok", self.responses[0].load(Relaxed))).chain(errors)
     }
 
     fn durations(&self) -> Distribution {
@@ -99,14 +99,14 @@ impl RouteMetrics {
 pub(crate) struct RequestCounter<'a> {
     _in_flight: GaugeGuard<'a>,
     route: &'a RouteMetrics,
-    is_answered: bool,
+    has_response: bool,
 }
 
 impl RequestCounter<'_> {
     /// Counts the response. No code means success.
-    pub(crate) fn answered(mut self, code: Option<ErrorCode>, took: Duration) {
-        self.is_answered = true;
-        self.route.answers[code.map_or(0, |code| code as usize + 1)].fetch_add(1, Relaxed);
+    pub(crate) fn responded(mut self, code: Option<ErrorCode>, took: Duration) {
+        self.has_response = true;
+        self.route.responses[code.map_or(0, |code| code as usize + 1)].fetch_add(1, Relaxed);
         let seconds = took.as_secs_f64();
         let bucket = BOUNDS.iter().position(|bound| seconds <= *bound).unwrap_or(BOUNDS.len() - 1);
         self.route.buckets[bucket].fetch_add(1, Relaxed);
@@ -117,7 +117,7 @@ impl RequestCounter<'_> {
 
 impl Drop for RequestCounter<'_> {
     fn drop(&mut self) {
-        if !self.is_answered {
+        if !self.has_response {
             self.route.hung_up.fetch_add(1, Relaxed);
         }
     }
@@ -132,13 +132,13 @@ impl Collector for HttpMetrics {
         self.connections.encode(&mut out)?;
 
         let each = || routes.iter().map(|(label, route)| (("route", label.as_str()), route));
-        let answers: Vec<_> =
-            each().flat_map(|(label, route)| route.answers().map(move |row| (label, row))).collect();
-        let answers = answers
+        let responses: Vec<_> =
+            each().flat_map(|(label, route)| route.responses().map(move |row| (label, row))).collect();
+        let responses = responses
             .iter()
             .map(|(label, (status, code, n))| ([*label, ("status", status), ("code", code)], *n));
         let help = "Completed requests by route, status and error code (ok for a success).";
-        out.counters("holdfast_http_requests", help, answers)?;
+        out.counters("holdfast_http_requests", help, responses)?;
         let hung_up = each().map(|(label, route)| ([label], route.hung_up.load(Relaxed)));
         let help = "Requests whose client disconnected before the response.";
         out.counters("holdfast_http_hung_up", help, hung_up)?;
@@ -167,9 +167,9 @@ mod tests {
             metrics
                 .route(Some("/v1/locks/{name}/acquire"))
                 .begin()
-                .answered(Some(code), Duration::from_millis(3));
+                .responded(Some(code), Duration::from_millis(3));
         }
-        metrics.route(None).begin().answered(Some(ErrorCode::NotFound), Duration::ZERO);
+        metrics.route(None).begin().responded(Some(ErrorCode::NotFound), Duration::ZERO);
         let text = text_of(metrics);
         let all = format!(
             "holdfast_http_request_duration_seconds_bucket{{route=\"/v1/locks/{{name}}/acquire\",le=\"0.005\"}} {}\n",

@@ -125,7 +125,7 @@ impl NodeMetrics {
         let help = "Bytes sent to other members, by lane: consensus, forwarded calls, snapshots (bulk).";
         out.counters("holdfast_peer_sent_bytes", help, sent)?;
         let failures = lanes().flat_map(|(lane, stats)| {
-            let outcomes = [("not_sent", &stats.calls_not_sent), ("no_answer", &stats.calls_no_answer)];
+            let outcomes = [("not_sent", &stats.calls_not_sent), ("no_answer", &stats.calls_no_response)];
             outcomes.map(|(outcome, count)| ([("lane", lane), ("outcome", outcome)], count.get()))
         });
         let help = "Failed requests to other members: never sent, or sent without a response.";

@@ -21,7 +21,7 @@ impl Liveness {
     /// them is stuck. A node that is shutting down counts as alive, because the shutdown has its own timeouts.
     ///
     /// It needs no quorum, disk space or free descriptor: a restart would not bring them back.
-    pub async fn answers(&self) {
+    pub async fn responds(&self) {
         if self.app.service.is_closing() {
             return;
         }

@@ -83,7 +83,7 @@ impl ConnectionState<'_> {
         for filter in filters.chunks(2) {
             let [field, value] = filter else { return Err(errors::SYNTAX) };
             match (word(field).as_str(), word(value).as_str()) {
-                ("skipme", answer @ ("yes" | "no")) => skips_self = answer == "yes",
+                ("skipme", reply @ ("yes" | "no")) => skips_self = reply == "yes",
                 (field, _) => retain_matching(&mut clients, field, value)?,
             }
         }

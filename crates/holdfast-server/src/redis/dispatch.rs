@@ -84,7 +84,7 @@ impl ConnectionState<'_> {
     }
 
     /// Answers a command that reads and writes no key.
-    pub(super) async fn answer(&mut self, request: &Request) -> Reply {
+    pub(super) async fn handle(&mut self, request: &Request) -> Reply {
         let args = &request.args[..];
         let result = match request.command.name {
             "ping" if self.is_in_subscribe_mode() && args.len() <= 2 => {

@@ -83,13 +83,13 @@ impl ConnectionState<'_> {
         let watches = std::mem::take(&mut self.watches);
         let result = self.router.run_transaction(&mut self.caller, &atomic, watches, liveness).await;
         self.router.unwatch();
-        let answered = match result {
-            Ok(answered) => answered,
+        let replied = match result {
+            Ok(replied) => replied,
             Err(reply) => return reply,
         };
         let begun = Instant::now();
-        self.must_close |= answered.must_close;
-        let mut atomic_replies = answered.replies.into_iter();
+        self.must_close |= replied.must_close;
+        let mut atomic_replies = replied.replies.into_iter();
         let mut replies = Vec::new();
         let mut other_bytes = 0;
         for request in &queue.requests {
@@ -98,7 +98,7 @@ impl ConnectionState<'_> {
             } else if other_bytes > OTHER_REPLY_BYTES_MAX || begun.elapsed() > OTHER_TIME_MAX {
                 replies.push(Reply::error("ERR this command was not run: the transaction exceeded its time or reply size limit. Send the command outside MULTI"));
             } else {
-                let reply = self.answer(request).await;
+                let reply = self.handle(request).await;
                 other_bytes += reply.size();
                 replies.push(reply);
             }

@@ -67,7 +67,7 @@ fn operation(entry: &Entry) -> Value {
         operation["requestBody"]["description"] = OPTIONAL_BODY.into();
     }
     let mut by_status = BTreeMap::<_, Vec<_>>::new();
-    for code in ErrorCode::ALL.into_iter().filter(|code| can_answer(entry, *code)) {
+    for code in ErrorCode::ALL.into_iter().filter(|code| can_return(entry, *code)) {
         by_status.entry(code.status().to_string()).or_default().push(code);
     }
     for (status, codes) in by_status {
@@ -107,7 +107,7 @@ fn name_parameter() -> Value {
     json!({"name": "name", "in": "path", "required": true, "description": description, "schema": schema})
 }
 
-fn can_answer(entry: &Entry, code: ErrorCode) -> bool {
+fn can_return(entry: &Entry, code: ErrorCode) -> bool {
     use ErrorCode::*;
     match code {
         InvalidArgument | TlsRequired | ForeignOrigin | MethodNotAllowed | TooLarge | Internal => true,

@@ -3,11 +3,11 @@
 use axum::Json;
 use axum::extract::State;
 use holdfast_api::latest::{Activity, LockDetails, LockList, Overview, RedisOverview};
-use holdfast_core::SurveyPage;
+use holdfast_core::ReportPage;
 use holdfast_service::ListOrder;
 
 use super::params::{AfterLock, OneLock, Order, Page, Prefix, Read};
-use super::survey_params::{Search, Sort, Step};
+use super::report_params::{Search, Sort, Step};
 use crate::http::{ApiResult, AppState, Call, Name, Query, Selected};
 
 /// Lists the locks that are held, waited for or delayed.
@@ -46,7 +46,7 @@ pub(super) async fn get_overview(
     Query(Step { step_ms }): Query<Step>,
     Query(AfterLock { after }): Query<AfterLock>,
 ) -> ApiResult<Json<Overview>> {
-    let page = SurveyPage {
+    let page = ReportPage {
         order,
         is_reversed: reverse,
         after: Some(after).filter(|after| !after.is_empty()),

@@ -8,7 +8,7 @@ use holdfast_api::latest::{
 use holdfast_service::Selection;
 
 use super::params::{Page, Prefix, Read};
-use super::survey_params::OfOwner;
+use super::report_params::OfOwner;
 use crate::http::{ApiResult, AppState, Call, Id, Query, Selected, Valid};
 
 /// Lists what an owner holds and waits for.

@@ -24,7 +24,7 @@ use crate::config::TraceConfig;
 use crate::resolver::Resolver;
 
 /// The maximum size of a collector's response, in bytes.
-const ANSWER_LEN_MAX: usize = 64 * 1024;
+const RESPONSE_LEN_MAX: usize = 64 * 1024;
 
 /// Sends batches to the collector that is configured.
 pub(super) fn exporter(
@@ -98,9 +98,9 @@ impl HttpClient for Sender {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let (http, timeout) = (self.http.clone(), self.timeout);
         let exchange = async move {
-            let answer = http.request(request.map(Full::new)).await?;
-            let (head, body) = answer.into_parts();
-            let body = Limited::new(body, ANSWER_LEN_MAX).collect().await?.to_bytes();
+            let response = http.request(request.map(Full::new)).await?;
+            let (head, body) = response.into_parts();
+            let body = Limited::new(body, RESPONSE_LEN_MAX).collect().await?.to_bytes();
             Ok(Response::from_parts(head, body))
         };
         self.runtime.spawn(async move { tokio::time::timeout(timeout, exchange).await? }).await?

@@ -29,13 +29,13 @@ async fn readyz_lists_its_checks_as_text_or_json() {
     let request =
         "GET /readyz?verbose HTTP/1.1\r\nHost: test\r\nConnection: close\r\nAccept: application/json\r\n\r\n";
     let accepted = service.raw(request).await.ok();
-    for answer in [asked, accepted] {
-        let checks = answer["checks"].as_array().unwrap();
+    for response in [asked, accepted] {
+        let checks = response["checks"].as_array().unwrap();
         let names: Vec<_> = checks.iter().map(|check| &check["name"]).collect();
         assert_eq!(names, ["running", "membership", "log", "disk", "leader", "recovery", "diverged"]);
-        assert!(checks.iter().all(|check| check["ok"] == true), "{answer}");
-        assert_eq!(answer["status"], "ready");
-        assert!(answer["warnings"].is_array());
+        assert!(checks.iter().all(|check| check["ok"] == true), "{response}");
+        assert_eq!(response["status"], "ready");
+        assert!(response["warnings"].is_array());
     }
     assert_eq!(service.get("/readyz?format=json").await.ok(), json!({"status": "ready"}));
     for path in ["/readyz?verbose=1", "/readyz?verbose&format=xml", "/readyz?quiet"] {
@@ -136,9 +136,10 @@ async fn an_oversized_body_is_refused_over_http2() {
     let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
     let url = format!("http://{}/v1/locks/x/acquire", service.addr());
     let body = vec![b' '; 3 << 20];
-    let answer = client.post(url).header("content-type", "application/json").body(body).send().await.unwrap();
-    assert_eq!(answer.status(), 413);
-    assert!(answer.text().await.unwrap().contains("too_large"));
+    let response =
+        client.post(url).header("content-type", "application/json").body(body).send().await.unwrap();
+    assert_eq!(response.status(), 413);
+    assert!(response.text().await.unwrap().contains("too_large"));
     service.stop().await;
 }
 
@@ -147,9 +148,9 @@ async fn http2_works_with_prior_knowledge() {
     let service = Service::start().await;
     let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
     let url = format!("{}/v1/locks/x/acquire", service.cluster.urls()[0]);
-    let answer = client.post(&url).json(&json!({"token": token('a')})).send().await.unwrap();
-    assert_eq!((answer.version(), answer.status().as_u16()), (reqwest::Version::HTTP_2, 200));
-    let grant: serde_json::Value = answer.json().await.unwrap();
+    let response = client.post(&url).json(&json!({"token": token('a')})).send().await.unwrap();
+    assert_eq!((response.version(), response.status().as_u16()), (reqwest::Version::HTTP_2, 200));
+    let grant: serde_json::Value = response.json().await.unwrap();
     assert_eq!(grant["name"], "x");
     let busy = client.post(&url).json(&json!({"token": token('b')})).send().await.unwrap();
     assert_eq!(busy.status().as_u16(), 409);

@@ -36,12 +36,12 @@ async fn every_node_serves_every_request_with_the_same_responses() {
 }
 
 /// The configuration of a node whose two peers are unreachable.
-fn lonely(folder: &TempDir) -> ServeConfig {
+fn lonely(directory: &TempDir) -> ServeConfig {
     let options = ServeOptions {
         node_id: Some(1),
         listen: Some("127.0.0.1:0".into()),
         peer_listen: Some("127.0.0.1:0".into()),
-        data_dir: Some(folder.path().into()),
+        data_dir: Some(directory.path().into()),
         initial_cluster: Some("1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3".into()),
         ..ServeOptions::default()
     };
@@ -51,8 +51,8 @@ fn lonely(folder: &TempDir) -> ServeConfig {
 
 /// Runs `look` against a node whose two peers are unreachable.
 async fn with_lonely_node(look: impl AsyncFnOnce(&str)) {
-    let folder = tempfile::tempdir().unwrap();
-    let config = lonely(&folder);
+    let directory = tempfile::tempdir().unwrap();
+    let config = lonely(&directory);
     let listeners = Listeners::bind(&config).unwrap();
     let node = Node::start(config, listeners).await.unwrap();
     let addr = addr_of(node.client_url()).to_owned();

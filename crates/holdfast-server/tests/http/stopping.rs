@@ -25,11 +25,11 @@ async fn a_waiter_gets_a_response_at_shutdown() {
 
 #[tokio::test]
 async fn a_dev_cluster_with_a_data_directory_survives_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let options = |base_port| holdfast_server::DevOptions {
         nodes: 1,
         base_port,
-        data_dir: Some(folder.path().into()),
+        data_dir: Some(directory.path().into()),
         ..Default::default()
     };
     // The cluster must get its ports again. The system gives no port below 32768 to a connection or to a bind of port 0.

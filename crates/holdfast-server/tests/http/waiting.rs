@@ -95,7 +95,7 @@ async fn waiters_do_not_need_a_thread_each() {
 
 /// Returns all responses on a connection whose first request waits for the lock. `with` is pipelined with that request,
 /// and `later` is sent while it waits. The last request must ask for the connection to be closed.
-async fn answers_around_a_wait(head: &str, with: &str, later: &str) -> String {
+async fn responses_around_a_wait(head: &str, with: &str, later: &str) -> String {
     let service = Service::start().await;
     service.post("/v1/locks/x/acquire", json!({"token": token('a')})).await.ok();
     let body = wait('b').to_string();
@@ -106,17 +106,17 @@ async fn answers_around_a_wait(head: &str, with: &str, later: &str) -> String {
     until_queue_has(&service, 1).await;
     stream.write_all(later.as_bytes()).await.unwrap();
     service.post("/v1/locks/x/release", json!({"token": token('a')})).await.ok();
-    let answers = all_answers(stream).await;
+    let responses = all_responses(stream).await;
     service.stop().await;
-    answers
+    responses
 }
 
 /// Reads until the service closes the connection, which must happen well before the idle timeout.
-async fn all_answers(mut stream: TcpStream) -> String {
-    let mut answers = String::new();
-    let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_string(&mut answers)).await;
+async fn all_responses(mut stream: TcpStream) -> String {
+    let mut responses = String::new();
+    let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_string(&mut responses)).await;
     read.expect("the connection is closed").unwrap();
-    answers
+    responses
 }
 
 #[tokio::test]
@@ -126,11 +126,11 @@ async fn a_request_pipelined_behind_a_wait_is_served() {
     for (with, later) in
         [(next, last.as_str()), ("", &format!("{next}{last}")), (&format!("{next}{last}"), "")]
     {
-        let answers = answers_around_a_wait(head, with, later).await;
-        let bodies: Vec<_> = answers.split("HTTP/1.1 200 OK\r\n").skip(1).collect();
-        assert_eq!(bodies.len(), 3, "{answers}");
+        let responses = responses_around_a_wait(head, with, later).await;
+        let bodies: Vec<_> = responses.split("HTTP/1.1 200 OK\r\n").skip(1).collect();
+        assert_eq!(bodies.len(), 3, "{responses}");
         for (body, sign) in bodies.iter().zip(["\"fence\"", "\"alive\"", "\"state\""]) {
-            assert!(body.contains(sign), "{answers}");
+            assert!(body.contains(sign), "{responses}");
         }
     }
 }
@@ -141,8 +141,8 @@ async fn connection_close_is_honoured_after_a_wait() {
         "POST /v1/locks/x/acquire HTTP/1.0\r\n",
         "POST /v1/locks/x/acquire HTTP/1.1\r\nHost: test\r\nConnection: TE, close\r\n",
     ] {
-        let answers = answers_around_a_wait(head, "", "").await;
-        assert!(answers.contains(" 200 OK\r\n") && answers.contains("\"owner\":\"b\""), "{answers}");
+        let responses = responses_around_a_wait(head, "", "").await;
+        assert!(responses.contains(" 200 OK\r\n") && responses.contains("\"owner\":\"b\""), "{responses}");
     }
 }
 
@@ -159,13 +159,13 @@ async fn content_length_with_transfer_encoding_closes_the_connection() {
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     let at_once = chunked("/v1/locks/x/acquire", &json!({"token": token('a')}));
     stream.write_all(at_once.as_bytes()).await.unwrap();
-    assert_eq!(all_answers(stream).await.matches(" 200 OK\r\n").count(), 1);
+    assert_eq!(all_responses(stream).await.matches(" 200 OK\r\n").count(), 1);
     let mut stream = TcpStream::connect(service.addr()).await.unwrap();
     stream.write_all(chunked("/v1/locks/x/acquire", &wait('b')).as_bytes()).await.unwrap();
     until_queue_has(&service, 1).await;
     service.post("/v1/locks/x/release", json!({"token": token('a')})).await.ok();
-    let answer = all_answers(stream).await;
-    assert!(answer.contains(" 200 OK\r\n") && answer.contains("connection: close\r\n"), "{answer}");
+    let response = all_responses(stream).await;
+    assert!(response.contains(" 200 OK\r\n") && response.contains("connection: close\r\n"), "{response}");
     service.stop().await;
 }
 
@@ -189,7 +189,7 @@ async fn a_long_pipeline_behind_two_waits_is_served_whole() {
         until_queue_of(&service, lock, 1).await;
         service.post(&format!("/v1/locks/{lock}/release"), json!({"token": token('a')})).await.ok();
     }
-    let answers = all_answers(stream).await;
-    assert_eq!(answers.matches("HTTP/1.1 200 OK\r\n").count(), 3, "{answers}");
+    let responses = all_responses(stream).await;
+    assert_eq!(responses.matches("HTTP/1.1 200 OK\r\n").count(), 3, "{responses}");
     service.stop().await;
 }

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use holdfast_core::{Event, EventKind};
-use holdfast_replica::requests::{Consistency, Unanswered, WatchUpdate};
+use holdfast_replica::requests::{Consistency, RequestError, WatchUpdate};
 use holdfast_replica::start::NodeReplica;
 use serde_json::json;
 
@@ -28,7 +28,7 @@ async fn follow(
     replica: &NodeReplica,
     audit: &AuditLog,
     seen: &mut Option<u64>,
-) -> Result<Infallible, Unanswered> {
+) -> Result<Infallible, RequestError> {
     let mut stream = replica.watch("", *seen).await?;
     loop {
         let before = *seen.insert(stream.seq());

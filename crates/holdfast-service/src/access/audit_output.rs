@@ -64,8 +64,8 @@ mod tests {
 
     #[test]
     fn after_a_rotation_lines_go_to_a_new_private_file() {
-        let folder = tempfile::tempdir().unwrap();
-        let (path, rotated) = (folder.path().join("audit"), folder.path().join("audit.1"));
+        let directory = tempfile::tempdir().unwrap();
+        let (path, rotated) = (directory.path().join("audit"), directory.path().join("audit.1"));
         let mut output = Output::open(Some(path.clone())).unwrap();
         output.write_all(b"1\n").unwrap();
         fs::rename(&path, &rotated).unwrap();

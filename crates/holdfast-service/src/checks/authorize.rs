@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_access::{Decision, Need, Principal, Right};
+use holdfast_access::{Decision, Permission, Principal, RequiredPermission};
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::{LockName, NameRange};
 use holdfast_replica::requests::Consistency;
@@ -97,12 +97,16 @@ impl Service {
     }
 
     /// Requires an additional permission that depends on the request or the state.
-    pub(crate) fn require(&self, context: &RequestContext, need: Need<'_>) -> ServiceResult<()> {
-        if matches!(need, Need::Lock(Right::Operate, _)) {
+    pub(crate) fn require(
+        &self,
+        context: &RequestContext,
+        required: RequiredPermission<'_>,
+    ) -> ServiceResult<()> {
+        if matches!(required, RequiredPermission::Lock(Permission::Operate, _)) {
             context.note(|notes| notes.is_privileged = true);
         }
         let Some(revision) = self.access.active() else { return Ok(()) };
-        check(context, &revision.rules.identify(context.credentials()), need)
+        check(context, &revision.rules.identify(context.credentials()), required)
     }
 
     /// Requires `hold` for each lock that a renewal would extend.
@@ -113,26 +117,28 @@ impl Service {
     ) -> ServiceResult<()> {
         let Some(revision) = self.access.active() else { return Ok(()) };
         let principal = revision.rules.identify(context.credentials());
-        locks
-            .into_iter()
-            .try_for_each(|lock| check(context, &principal, Need::Lock(Right::Hold, lock.as_str())))
+        locks.into_iter().try_for_each(|lock| {
+            check(context, &principal, RequiredPermission::Lock(Permission::Hold, lock.as_str()))
+        })
     }
 
     /// Whether the caller would be allowed this access. Nothing is audited.
-    pub(crate) fn may(&self, context: &RequestContext, need: Need<'_>) -> bool {
-        self.access.active().is_none_or(|revision| revision.rules.identify(context.credentials()).may(need))
+    pub(crate) fn may(&self, context: &RequestContext, required: RequiredPermission<'_>) -> bool {
+        self.access
+            .active()
+            .is_none_or(|revision| revision.rules.identify(context.credentials()).may(required))
     }
 
     /// The parts of a selection for which the caller has a permission.
     pub(crate) fn ranges_with(
         &self,
         context: &RequestContext,
-        right: Right,
+        permission: Permission,
         selection: &Selection,
     ) -> Vec<NameRange> {
         match self.access.active() {
             Some(revision) => {
-                selection.within(revision.rules.identify(context.credentials()).patterns(right))
+                selection.within(revision.rules.identify(context.credentials()).patterns(permission))
             }
             None => vec![selection.range()],
         }
@@ -163,46 +169,49 @@ fn check_operation(
     operation: Operation,
     scope: &Scope<'_>,
 ) -> ServiceResult<()> {
-    let check = |need| check(context, principal, need);
-    let in_scope = |right| match scope {
-        Scope::Any => check(Need::AnyLock(right)),
-        Scope::Lock(lock) => check(Need::Lock(right, lock.as_str())),
-        Scope::Locks(locks) => locks.iter().try_for_each(|lock| check(Need::Lock(right, lock.as_str()))),
-        Scope::Selection(selection)
-            if operation.narrows_selection() && !selection.within(principal.patterns(right)).is_empty() =>
-        {
-            check(Need::AnyLock(right))
+    let check = |required| check(context, principal, required);
+    let in_scope = |permission| match scope {
+        Scope::Any => check(RequiredPermission::AnyLock(permission)),
+        Scope::Lock(lock) => check(RequiredPermission::Lock(permission, lock.as_str())),
+        Scope::Locks(locks) => {
+            locks.iter().try_for_each(|lock| check(RequiredPermission::Lock(permission, lock.as_str())))
         }
-        Scope::Selection(Selection::Name(name)) => check(Need::Lock(right, name)),
-        Scope::Selection(Selection::Prefix(prefix)) => check(Need::Prefix(right, prefix)),
+        Scope::Selection(selection)
+            if operation.narrows_selection()
+                && !selection.within(principal.patterns(permission)).is_empty() =>
+        {
+            check(RequiredPermission::AnyLock(permission))
+        }
+        Scope::Selection(Selection::Name(name)) => check(RequiredPermission::Lock(permission, name)),
+        Scope::Selection(Selection::Prefix(prefix)) => check(RequiredPermission::Prefix(permission, prefix)),
     };
     match operation.requires() {
         Requires::Nothing => Ok(()),
         Requires::ValidKey if !context.0.client.has_authorization() => Ok(()),
-        Requires::ValidKey | Requires::Known | Requires::ByName => check(Need::Known),
-        Requires::Metrics => check(Need::Metrics),
-        Requires::Read => in_scope(Right::Read),
-        Requires::Hold | Requires::Renew => in_scope(Right::Hold),
-        Requires::Release => check(Need::Release),
-        Requires::Operate => in_scope(Right::Operate),
-        Requires::Admin => check(Need::Admin),
-        Requires::Join => check(Need::Join),
+        Requires::ValidKey | Requires::Known | Requires::ByName => check(RequiredPermission::Known),
+        Requires::Metrics => check(RequiredPermission::Metrics),
+        Requires::Read => in_scope(Permission::Read),
+        Requires::Hold | Requires::Renew => in_scope(Permission::Hold),
+        Requires::Release => check(RequiredPermission::Release),
+        Requires::Operate => in_scope(Permission::Operate),
+        Requires::Admin => check(RequiredPermission::Admin),
+        Requires::Join => check(RequiredPermission::Join),
     }
 }
 
 pub(super) fn check(
     context: &RequestContext,
     principal: &Principal<'_>,
-    need: Need<'_>,
+    required: RequiredPermission<'_>,
 ) -> ServiceResult<()> {
-    let decision = principal.decide(need);
+    let decision = principal.decide(required);
     if let Decision::Allowed(_) = decision {
         return Ok(());
     }
-    let error = refusal(context, principal, need);
-    match need {
-        Need::Lock(_, lock) => context.audit_field("lock", lock),
-        Need::Prefix(_, prefix) => context.audit_field("prefix", prefix),
+    let error = refusal(context, principal, required);
+    match required {
+        RequiredPermission::Lock(_, lock) => context.audit_field("lock", lock),
+        RequiredPermission::Prefix(_, prefix) => context.audit_field("prefix", prefix),
         _ => {}
     }
     if decision == Decision::Refused {

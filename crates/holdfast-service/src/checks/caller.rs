@@ -1,6 +1,6 @@
 //! Adds the authenticated caller to commands, and filters responses by its read permissions.
 
-use holdfast_access::{ANYBODY, Need, Quotas, Right};
+use holdfast_access::{ANYBODY, Permission, Quotas, RequiredPermission};
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::{Caller, CallerName, Intervention, Owner, Quota, Reason};
 
@@ -53,7 +53,7 @@ impl Service {
     pub(crate) fn retain_readable(&self, context: &RequestContext, names: &mut Vec<String>) -> u64 {
         let Some(revision) = self.access.active() else { return 0 };
         let (principal, len) = (revision.rules.identify(context.credentials()), names.len());
-        names.retain(|name| principal.may(Need::Lock(Right::Read, name)));
+        names.retain(|name| principal.may(RequiredPermission::Lock(Permission::Read, name)));
         (len - names.len()) as u64
     }
 

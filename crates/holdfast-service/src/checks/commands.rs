@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use holdfast_access::{Need, Right};
+use holdfast_access::{Permission, RequiredPermission};
 use holdfast_api::latest::{ErrorCode, Problem};
 use holdfast_core::CallerName;
 use holdfast_redis::Access;
@@ -30,33 +30,33 @@ impl CommandCheck {
 
     /// Checks one access to a key or a channel. The permissions of a name hold in every database.
     pub(crate) fn require(&self, access: Access, name: &[u8]) -> ServiceResult<()> {
-        self.require_need(match access {
-            Access::Read | Access::List => need_for(Right::Read, name),
-            Access::Write | Access::Publish => need_for(Right::Hold, name),
-            Access::ListAll => Need::Prefix(Right::Read, ""),
-            Access::Flush => Need::Prefix(Right::Operate, ""),
+        self.require_permission(match access {
+            Access::Read | Access::List => required_for(Permission::Read, name),
+            Access::Write | Access::Publish => required_for(Permission::Hold, name),
+            Access::ListAll => RequiredPermission::Prefix(Permission::Read, ""),
+            Access::Flush => RequiredPermission::Prefix(Permission::Operate, ""),
         })
     }
 
     /// Like [`Self::require`], except that omitting a name from a listing does not count as a denial.
     pub(crate) fn allows(&self, access: Access, name: &[u8]) -> bool {
         match access {
-            Access::List => self.may(need_for(Right::Read, name)),
-            Access::ListAll => self.may(Need::Prefix(Right::Read, "")),
+            Access::List => self.may(required_for(Permission::Read, name)),
+            Access::ListAll => self.may(RequiredPermission::Prefix(Permission::Read, "")),
             _ => self.require(access, name).is_ok(),
         }
     }
 
     /// Requires `read` for all names that begin with these bytes.
     pub(crate) fn require_prefix(&self, prefix: &[u8]) -> ServiceResult<()> {
-        self.require_need(Need::Prefix(Right::Read, valid_start(prefix)))
+        self.require_permission(RequiredPermission::Prefix(Permission::Read, valid_start(prefix)))
     }
 
     /// Checks against the current policy, which may have changed while the node caught up for this command.
-    pub(crate) fn require_need(&self, need: Need<'_>) -> ServiceResult<()> {
+    pub(crate) fn require_permission(&self, required: RequiredPermission<'_>) -> ServiceResult<()> {
         let revision = self.context.current_revision();
         let principal = revision.rules.identify(self.context.credentials());
-        check(&self.context, &principal, need).inspect_err(|error| {
+        check(&self.context, &principal, required).inspect_err(|error| {
             self.refusal.get_or_init(|| error.0.clone());
         })
     }
@@ -97,15 +97,17 @@ impl CommandCheck {
         }
     }
 
-    fn may(&self, need: Need<'_>) -> bool {
-        self.context.current_revision().rules.identify(self.context.credentials()).may(need)
+    fn may(&self, required: RequiredPermission<'_>) -> bool {
+        self.context.current_revision().rules.identify(self.context.credentials()).may(required)
     }
 }
 
 /// Only a prefix rule can cover a name that is not valid UTF-8.
-fn need_for(right: Right, name: &[u8]) -> Need<'_> {
-    str::from_utf8(name)
-        .map_or_else(|_| Need::Prefix(right, valid_start(name)), |name| Need::Lock(right, name))
+fn required_for(permission: Permission, name: &[u8]) -> RequiredPermission<'_> {
+    str::from_utf8(name).map_or_else(
+        |_| RequiredPermission::Prefix(permission, valid_start(name)),
+        |name| RequiredPermission::Lock(permission, name),
+    )
 }
 
 fn valid_start(bytes: &[u8]) -> &str {

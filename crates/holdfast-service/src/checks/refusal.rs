@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_access::{Credentials, Need, Pattern, Principal, Right, Section};
+use holdfast_access::{Credentials, Pattern, Permission, Principal, RequiredPermission, Section};
 use holdfast_api::latest::ErrorCode;
 
 use super::token;
@@ -13,13 +13,17 @@ use crate::error::ServiceError;
 const PATTERNS_SHOWN_MAX: usize = 10;
 
 /// Returns 401 for an unauthenticated caller, and 403 otherwise.
-pub(super) fn refusal(context: &RequestContext, principal: &Principal<'_>, need: Need<'_>) -> ServiceError {
+pub(super) fn refusal(
+    context: &RequestContext,
+    principal: &Principal<'_>,
+    required: RequiredPermission<'_>,
+) -> ServiceError {
     let mut error = match principal.name() {
-        Some(caller) => forbidden(caller, need),
+        Some(caller) => forbidden(caller, required),
         None => ServiceError::new(ErrorCode::Unauthenticated, unauthenticated(context)),
     };
-    if let Need::Prefix(..) = need {
-        let readable: Vec<_> = principal.patterns(Right::Read).iter().map(Pattern::to_string).collect();
+    if let RequiredPermission::Prefix(..) = required {
+        let readable: Vec<_> = principal.patterns(Permission::Read).iter().map(Pattern::to_string).collect();
         if !readable.is_empty() {
             let shown = readable[..readable.len().min(PATTERNS_SHOWN_MAX)].join(", ");
             error.0.detail += &format!(" Or request a prefix that you can read: {shown}.");
@@ -55,29 +59,37 @@ fn unauthenticated(context: &RequestContext) -> String {
     detail.into()
 }
 
-fn forbidden(caller: &str, need: Need<'_>) -> ServiceError {
+fn forbidden(caller: &str, required: RequiredPermission<'_>) -> ServiceError {
     const ASK: &str = "Ask an admin to add it to the access policy.";
-    let (right, rest) = match need {
-        Need::Lock(right, lock) => (Some(right.as_str()), format!(" for the lock {lock:?}. {ASK}")),
-        Need::Prefix(right, prefix) => (Some(right.as_str()), format!(" for \"{prefix}*\". {ASK}")),
-        Need::AnyLock(right) => (Some(right.as_str()), format!(". {ASK}")),
-        Need::Admin => (
+    let (permission, rest) = match required {
+        RequiredPermission::Lock(permission, lock) => {
+            (Some(permission.as_str()), format!(" for the lock {lock:?}. {ASK}"))
+        }
+        RequiredPermission::Prefix(permission, prefix) => {
+            (Some(permission.as_str()), format!(" for \"{prefix}*\". {ASK}"))
+        }
+        RequiredPermission::AnyLock(permission) => (Some(permission.as_str()), format!(". {ASK}")),
+        RequiredPermission::Admin => (
             Some("admin"),
             ". Use an operator's certificate: `holdfast certs operator NAME` creates one.".into(),
         ),
-        Need::Join => (
+        RequiredPermission::Join => (
             Some("admin"),
             ". A node joins with a node's certificate: `holdfast certs node NAME` creates one.".into(),
         ),
-        Need::Known | Need::Metrics | Need::Release => (None, ASK.into()),
+        RequiredPermission::Known | RequiredPermission::Metrics | RequiredPermission::Release => {
+            (None, ASK.into())
+        }
     };
-    let detail = match right {
-        Some(right) => format!("The caller {caller:?} does not have the `{right}` permission{rest}"),
+    let detail = match permission {
+        Some(permission) => {
+            format!("The caller {caller:?} does not have the `{permission}` permission{rest}")
+        }
         None => format!("The certificate {caller:?} does not match any caller. {rest}"),
     };
     let mut error = ServiceError::new(ErrorCode::Forbidden, detail);
-    (error.0.caller, error.0.right) = (Some(caller.into()), right.map(Into::into));
-    if let Need::Lock(_, lock) = need {
+    (error.0.caller, error.0.right) = (Some(caller.into()), permission.map(Into::into));
+    if let RequiredPermission::Lock(_, lock) = required {
         error.0.name = Some(lock.into());
     }
     error

@@ -22,7 +22,7 @@ const REFUSALS: [ErrorCode; 6] = [
 ];
 
 /// A request's outcome, or `None` if the client disconnected first. The request may still have taken effect.
-type Answer = Option<Result<(), ErrorCode>>;
+type AuditOutcome = Option<Result<(), ErrorCode>>;
 
 /// What the checks and the operation add to the audit line.
 #[derive(Debug, Default)]
@@ -91,22 +91,22 @@ impl Drop for Request {
 }
 
 impl Request {
-    fn audit_once(&self, answer: Answer) {
+    fn audit_once(&self, response: AuditOutcome) {
         if !self.is_audited.swap(true, Relaxed) {
-            self.audit(answer);
+            self.audit(response);
         }
     }
 
     /// Writes the line of a call if it was refused, would be refused, or needs `operate` or `admin`.
-    fn audit(&self, answer: Answer) {
+    fn audit(&self, response: AuditOutcome) {
         let notes = self.notes.lock().take();
         let AuditNotes { would_refuse, is_privileged, holds_by_token, fields } =
             notes.map(|notes| *notes).unwrap_or_default();
-        let refused = answer.and_then(Result::err).filter(|code| REFUSALS.contains(code));
+        let refused = response.and_then(Result::err).filter(|code| REFUSALS.contains(code));
         let AccessControl { audit, refusals, .. } = &*self.access;
         let is_hold_by_token = holds_by_token
             && audit.level == Some(AuditLevel::All)
-            && answer == Some(Ok(()))
+            && response == Some(Ok(()))
             && self.verdict.get() == Some(&Verdict::Valid);
         let is_noteworthy = refused.is_some() || would_refuse.is_some() || is_privileged || is_hold_by_token;
         if !is_noteworthy || (audit.level.is_none() && self.access.active().is_none()) {
@@ -126,13 +126,13 @@ impl Request {
             "allowed"
         };
         let line = || {
-            let mut line = self.fields(caller, answer);
+            let mut line = self.fields(caller, response);
             let would_be = would_refuse.map(|code| ("would_be".into(), code.as_str().into()));
             fields.into_iter().chain(would_be).for_each(|(name, value)| line[name] = value);
             line
         };
         // Malformed requests are rejected before authentication, so their audit lines must be rate-limited.
-        let is_unchecked = self.admitted_under.get().is_none() && matches!(answer, None | Some(Err(_)));
+        let is_unchecked = self.admitted_under.get().is_none() && matches!(response, None | Some(Err(_)));
         if is_privileged && refused.is_none() && !is_unchecked {
             audit.write(event, Priority::High, line());
         } else if is_hold_by_token {
@@ -142,7 +142,7 @@ impl Request {
         }
     }
 
-    fn fields(&self, caller: Option<&str>, answer: Answer) -> Value {
+    fn fields(&self, caller: Option<&str>, response: AuditOutcome) -> Value {
         let mut line = json!({
             "caller": caller,
             "proof": self.proof(),
@@ -151,8 +151,8 @@ impl Request {
             "route": self.label.as_deref(),
             "lock": self.lock.get().map(LockName::as_str),
             "fence": null,
-            "answer": answer.map_or("disconnected", |answer| answer.err().map_or("ok", ErrorCode::as_str)),
-            "status": answer.map(|answer| answer.err().map_or(200, ErrorCode::status)),
+            "answer": response.map_or("disconnected", |response| response.err().map_or("ok", ErrorCode::as_str)),
+            "status": response.map(|response| response.err().map_or(200, ErrorCode::status)),
             "request_id": self.id,
         });
         if let Some(token) = self.client.token().and_then(PresentedToken::verified) {

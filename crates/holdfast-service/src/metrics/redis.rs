@@ -198,7 +198,7 @@ impl Collector for RedisScrape {
             ("holdfast_redis_subscriptions", "Subscriptions at this node.", port.subscriptions.load(Relaxed)),
             ("holdfast_redis_keys", "Keys in all databases.", keys.keys),
             ("holdfast_redis_keys_expiring", "Keys with a TTL.", keys.expiring),
-            ("holdfast_redis_keys_taken", "Keys that are held as locks.", keys.takes),
+            ("holdfast_redis_keys_taken", "Keys that are held as locks.", keys.redis_locks),
             ("holdfast_redis_key_bytes", "Total size of all keys, in bytes.", keys.bytes),
             (
                 "holdfast_redis_key_bytes_max",

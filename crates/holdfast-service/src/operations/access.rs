@@ -1,6 +1,6 @@
 //! The access policy, and what a caller may do.
 
-use holdfast_access::{Baseline, Need, Pattern, Policy, Right, Rules};
+use holdfast_access::{Baseline, Pattern, Permission, Policy, RequiredPermission, Rules};
 use holdfast_api::latest::{AccessApplied, AccessText, ErrorCode, InvalidArgument, WhoAmI};
 use holdfast_core::{ClusterVersion, Rejection};
 use holdfast_replica::requests::Consistency;
@@ -16,18 +16,19 @@ impl Service {
         self.run(context, Operation::WhoAmI, Scope::Any, || async move {
             let revision = self.access.current();
             let (rules, principal) = (&revision.rules, revision.rules.identify(context.credentials()));
-            let patterns = |right| principal.patterns(right).iter().map(Pattern::to_string).collect();
+            let patterns =
+                |permission| principal.patterns(permission).iter().map(Pattern::to_string).collect();
             Ok(WhoAmI {
                 caller: principal.name().map(Into::into),
                 proof: principal.name().map_or("none", |_| context.0.proof()).into(),
                 enforced: rules.enforces_text() || rules.baseline != Baseline::Open,
                 revision: revision.number,
-                known: principal.may(Need::Known),
-                read: patterns(Right::Read),
-                hold: patterns(Right::Hold),
-                operate: patterns(Right::Operate),
-                admin: principal.may(Need::Admin),
-                metrics: principal.may(Need::Metrics),
+                known: principal.may(RequiredPermission::Known),
+                read: patterns(Permission::Read),
+                hold: patterns(Permission::Hold),
+                operate: patterns(Permission::Operate),
+                admin: principal.may(RequiredPermission::Admin),
+                metrics: principal.may(RequiredPermission::Metrics),
             })
         })
         .await
@@ -70,7 +71,7 @@ impl Service {
             // request that was already in flight.
             let current =
                 self.replica.read(Consistency::Linearizable, |table, _| table.access().revision).await?;
-            self.require(context, Need::Admin)?;
+            self.require(context, RequiredPermission::Admin)?;
             if replaces > current {
                 return Err(Rejection::RevisionConflict { current }.into());
             }
@@ -90,7 +91,7 @@ impl Service {
 /// Rejects a policy that would not make its sender an admin. Without certificates, no operator could repair it.
 fn refuse_lock_out(context: &RequestContext, policy: Policy) -> ServiceResult<()> {
     let rules = Rules { baseline: Baseline::Open, policy: Some(policy) };
-    if rules.identify(context.credentials()).may(Need::Admin) {
+    if rules.identify(context.credentials()).may(RequiredPermission::Admin) {
         return Ok(());
     }
     let detail = "This policy would lock you out: the node has no certificates, so no operator could change it again. Nothing \

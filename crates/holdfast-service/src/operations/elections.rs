@@ -5,7 +5,7 @@ use holdfast_core::command::{HandOver, Proclaim};
 use holdfast_core::{LockName, Metadata, Owner, Share};
 use holdfast_replica::requests::Consistency;
 
-use super::answers;
+use super::responses;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
@@ -24,7 +24,7 @@ impl Service {
         self.run(context, Operation::Proclaim, Scope::Lock(election), || async move {
             let proclaim =
                 Proclaim { lock: election.clone(), key: attempt_key(election, &token), metadata: value };
-            Ok(answers::grant(election, token, &self.replica.propose(proclaim).await?).into())
+            Ok(responses::grant(election, token, &self.replica.propose(proclaim).await?).into())
         })
         .await
     }
@@ -66,13 +66,13 @@ impl Service {
                     owner: holder.owner.to_string(),
                     caller: holder.owner.caller().map(Into::into),
                     fence: holder.fence.0,
-                    value: answers::metadata(&holder.metadata),
+                    value: responses::metadata(&holder.metadata),
                     expires_in_ms: holder.expires_in_ms,
                 });
             Ok(Election {
                 name: election.to_string(),
                 leader,
-                candidates: view.queue.iter().map(answers::waiter).collect(),
+                candidates: view.queue.iter().map(responses::waiter).collect(),
                 candidate_count: view.queue_length,
                 seq: view.seq,
                 stale: consistency == Consistency::Stale,

@@ -12,7 +12,7 @@ use holdfast_replica::requests::{Consistency, RecentEvents, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::answers::{self, rfc_3339};
+use super::responses::{self, rfc_3339};
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
@@ -182,13 +182,13 @@ fn lock_event(event: &Event, begun: Option<&StreamStart>) -> LockEvent {
         caller: event.owner.caller().map(Into::into),
         fence: event.fence().map(|fence| fence.0),
         cause: event.cause().map(|cause| cause.as_str().into()),
-        mode: answers::mode(event.share),
-        permits: answers::permits(event.share),
+        mode: responses::mode(event.share),
+        permits: responses::permits(event.share),
         slots: event.slots.listed(SLOTS_LISTED_MAX),
         ttl_ms,
         waited_ms: event.waited_ms(),
         held_ms,
-        metadata: metadata.map(answers::metadata),
+        metadata: metadata.map(responses::metadata),
         by: event.by.as_ref().map(|by| by.by.as_str().into()),
         reason: event.by.as_ref().map(|by| by.reason.as_str().into()),
     }
@@ -199,8 +199,8 @@ fn past_hold(hold: holdfast_replica::requests::PastHold) -> PastHold {
     PastHold {
         fence: hold.fence.0,
         owner: hold.owner.to_string(),
-        mode: answers::mode(hold.share),
-        permits: answers::permits(hold.share),
+        mode: responses::mode(hold.share),
+        permits: responses::permits(hold.share),
         slots: hold.slots.listed(SLOTS_LISTED_MAX),
         caller: hold.owner.caller().map(Into::into),
         held_ms: hold.held_ms,

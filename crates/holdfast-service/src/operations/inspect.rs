@@ -1,12 +1,14 @@
 //! Reading one lock: its holders and queue, its fences, and what blocks it.
 
-use holdfast_access::{Need, Right};
+use holdfast_access::{Permission, RequiredPermission};
 use holdfast_api::latest::{FenceCheck, Lock, Why};
-use holdfast_core::keys::{DATABASES, Key, TakeView};
-use holdfast_core::{Demand, Fence, LockName, LockTable, LockView, PlainKey, Share, Wait, format_ms};
+use holdfast_core::keys::{DATABASES, Key, RedisLockView};
+use holdfast_core::{
+    ContentionStats, Fence, LockName, LockTable, LockView, PlainKey, Share, Wait, format_ms,
+};
 use holdfast_replica::requests::{Consistency, RecentEvents};
 
-use super::answers;
+use super::responses;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
@@ -51,7 +53,7 @@ impl Service {
         self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| (table.view(lock, now), table.plain_key(lock, now));
         let (view, plain_key) = self.replica.read(consistency, read).await?;
-        Ok(answers::lock(&view, plain_key, &self.redis_clients.waiters(Some(lock)), consistency))
+        Ok(responses::lock(&view, plain_key, &self.redis_clients.waiters(Some(lock)), consistency))
     }
 
     /// Checks whether a fence belongs to a current hold.
@@ -102,21 +104,21 @@ impl Service {
         self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
-            let demand = table.scan(now).demand_of(lock);
-            (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned, demand)
+            let stats = table.scan(now).contention_stats_of(lock);
+            (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned, stats)
         };
-        let (view, plain_key, done, is_owned, demand) = self.replica.read(consistency, read).await?;
+        let (view, plain_key, done, is_owned, stats) = self.replica.read(consistency, read).await?;
         let redis_waiters = Box::pin(self.redis_clients.current_waiters(&self.replica, lock)).await;
-        let shown = answers::lock(&view, plain_key, &redis_waiters, consistency);
+        let shown = responses::lock(&view, plain_key, &redis_waiters, consistency);
         let mut why = sentence(&view, plain_key, shown.redis_waiting);
         if view.holders.is_empty()
             && let Some(similar) = self.similar_held_lock(context, lock).await
         {
             why.push_str(&format!(" A lock with a similar name is held: {:?}.", similar.as_str()));
         }
-        why.extend(demand.as_ref().and_then(refusals_sentence));
-        why.extend(demand.as_ref().and_then(overdue_sentence));
-        why.extend(demand.as_ref().and_then(once_sentence));
+        why.extend(stats.as_ref().and_then(refusals_sentence));
+        why.extend(stats.as_ref().and_then(overdue_sentence));
+        why.extend(stats.as_ref().and_then(once_sentence));
         if !is_owned {
             why.insert_str(
                 0,
@@ -131,7 +133,7 @@ impl Service {
                  due in {next}."
             ));
         }
-        let done = done.map(answers::done_run);
+        let done = done.map(responses::done_run);
         let Lock {
             name,
             state,
@@ -175,7 +177,7 @@ impl Service {
             keys.map(|key| key.display_name()).find(|name| name != lock && table.sole_holder(name).is_some())
         };
         let found = self.replica.read(Consistency::Stale, find).await.ok()?;
-        found.filter(|name| self.may(context, Need::Lock(Right::Read, name.as_str())))
+        found.filter(|name| self.may(context, RequiredPermission::Lock(Permission::Read, name.as_str())))
     }
 }
 
@@ -197,7 +199,7 @@ fn sentence(view: &LockView, plain_key: Option<PlainKey>, redis_waiting: u64) ->
         );
     }
     let holder = |holder: &holdfast_core::HolderView| {
-        let left = if holder.metadata.as_json() == TakeView::METADATA_WITHOUT_TTL {
+        let left = if holder.metadata.as_json() == RedisLockView::METADATA_WITHOUT_TTL {
             NO_TTL.into()
         } else if holder.is_releasing {
             format!("released, {} of its minimum hold", left(holder.expires_in_ms))
@@ -229,9 +231,9 @@ fn sentence(view: &LockView, plain_key: Option<PlainKey>, redis_waiting: u64) ->
 }
 
 /// Explains a lock that is stuck without a queue.
-fn refusals_sentence(demand: &Demand) -> Option<String> {
-    let Demand { refused_during_hold, no_progress_ms, .. } = demand;
-    (demand.blocked() == 0 && demand.is_stuck()).then(|| {
+fn refusals_sentence(stats: &ContentionStats) -> Option<String> {
+    let ContentionStats { refused_during_hold, no_progress_ms, .. } = stats;
+    (stats.blocked() == 0 && stats.is_stuck()).then(|| {
         format!(
             " {refused_during_hold} attempts were rejected in {} without a new grant.",
             format_ms(*no_progress_ms)
@@ -239,8 +241,8 @@ fn refusals_sentence(demand: &Demand) -> Option<String> {
     })
 }
 
-fn overdue_sentence(demand: &Demand) -> Option<String> {
-    match demand.overdue {
+fn overdue_sentence(stats: &ContentionStats) -> Option<String> {
+    match stats.overdue {
         0 => None,
         1 => Some(" A renewal is overdue: its holder may be dead or cut off.".into()),
         many => Some(format!(" {many} renewals are overdue: their holders may be dead or cut off.")),
@@ -248,9 +250,9 @@ fn overdue_sentence(demand: &Demand) -> Option<String> {
 }
 
 /// Explains whether the waiters behind a `once` run are a cause for concern.
-fn once_sentence(demand: &Demand) -> Option<String> {
-    match demand.once_standby {
-        0 if demand.is_past_period => {
+fn once_sentence(stats: &ContentionStats) -> Option<String> {
+    match stats.once_standby {
+        0 if stats.is_past_period => {
             Some(" The job has run for longer than its period, so it may be hung.".into())
         }
         0 => None,
@@ -279,17 +281,21 @@ mod tests {
 
     #[test]
     fn why_distinguishes_a_healthy_once_run_from_a_run_past_its_period() {
-        let healthy = Demand { waiters: 1, once_standby: 1, ..Demand::default() };
+        let healthy = ContentionStats { waiters: 1, once_standby: 1, ..ContentionStats::default() };
         assert!(once_sentence(&healthy).unwrap().contains("1 waiter is on standby"));
-        let late = Demand { waiters: 1, is_past_period: true, ..Demand::default() };
+        let late = ContentionStats { waiters: 1, is_past_period: true, ..ContentionStats::default() };
         assert!(once_sentence(&late).unwrap().contains("longer than its period"));
-        assert_eq!(once_sentence(&Demand { waiters: 1, ..Demand::default() }), None);
+        assert_eq!(once_sentence(&ContentionStats { waiters: 1, ..ContentionStats::default() }), None);
     }
 
     #[test]
     fn why_reports_refusals_only_when_they_make_the_lock_stuck() {
         let after = |no_progress_ms| {
-            refusals_sentence(&Demand { refused_during_hold: 10, no_progress_ms, ..Demand::default() })
+            refusals_sentence(&ContentionStats {
+                refused_during_hold: 10,
+                no_progress_ms,
+                ..ContentionStats::default()
+            })
         };
         assert_eq!(after(5_000), None);
         assert_eq!(after(70_000).unwrap(), " 10 attempts were rejected in 1m10s without a new grant.");

@@ -3,11 +3,11 @@
 use futures_util::FutureExt;
 use holdfast_api::latest::{Acquisition, AttemptStatus, ErrorCode, Grant, Released, Token};
 use holdfast_core::command::{Release, Renew};
-use holdfast_core::{LockName, Place, Rejection, Run, Ttl};
-use holdfast_replica::requests::{Attempt, CallFailure, Consistency, Started, WaitOutcome};
+use holdfast_core::{AttemptRef, LockName, Rejection, Run, Ttl};
+use holdfast_replica::requests::{AcquireState, Attempt, CallFailure, Consistency, WaitOutcome};
 
-use super::answers;
-use crate::checks::{Acquired, Granted};
+use super::responses;
+use crate::checks::{AcquireResult, Granted};
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
 use crate::metrics::AcquireCounter;
@@ -23,7 +23,7 @@ impl Service {
         context: &'a RequestContext,
         lock: &'a LockName,
         request: ServiceResult<Acquisition>,
-    ) -> ServiceResult<Acquired<'a, Grant>> {
+    ) -> ServiceResult<AcquireResult<'a, Grant>> {
         let work = || self.start_acquire(context, lock, attempt_key, request);
         self.run_acquire(context, Operation::Acquire, Scope::Lock(lock), work).await
     }
@@ -34,42 +34,45 @@ impl Service {
         lock: &'a LockName,
         key_of: KeyFn,
         request: ServiceResult<Acquisition>,
-    ) -> ServiceResult<Acquired<'a, Grant>> {
+    ) -> ServiceResult<AcquireResult<'a, Grant>> {
         let counter = self.lock_metrics.begin_acquire(lock.as_str());
         let (attempt, token) = match request.and_then(|request| attempt_of(context, lock, key_of, request)) {
             Ok(valid) => valid,
             Err(error) => return counted([counter], Err(error)),
         };
         let started = self.replica.start_acquire(attempt).await;
-        let answer = move |grant| answers::grant(lock, token, &grant);
+        let response = move |grant| responses::grant(lock, token, &grant);
         let timeout = move || {
             let detail =
                 "The lock did not become free before the wait timed out. The attempt has left the queue.";
             wait_timeout(detail, self.replica.blocker([lock]).map(|(_, rejection)| rejection))
         };
-        self.acquired(context, started, [counter], answer, timeout)
+        self.acquired(context, started, [counter], response, timeout)
     }
 
     /// Converts the replica's result into the response, waiting first if necessary, and records it.
     pub(super) fn acquired<'a, G: Send + 'a, T>(
         &'a self,
         context: &'a RequestContext,
-        started: Result<Started<G>, CallFailure>,
+        started: Result<AcquireState<G>, CallFailure>,
         counters: impl IntoIterator<Item = AcquireCounter> + Send + 'a,
-        answer: impl FnOnce(G) -> T + Send + 'a,
+        response: impl FnOnce(G) -> T + Send + 'a,
         timeout: impl FnOnce() -> ServiceError + Send + 'a,
-    ) -> ServiceResult<Acquired<'a, T>> {
+    ) -> ServiceResult<AcquireResult<'a, T>> {
         let waiting = match started {
-            Ok(Started::Queued(waiting)) => waiting,
-            Ok(Started::Granted(grant, delivery)) => {
-                return counted(counters, Ok(Acquired::Granted(Granted { grant: answer(grant), delivery })));
+            Ok(AcquireState::Queued(waiting)) => waiting,
+            Ok(AcquireState::Granted(grant, delivery)) => {
+                return counted(
+                    counters,
+                    Ok(AcquireResult::Granted(Granted { grant: response(grant), delivery })),
+                );
             }
             Err(failure) => return counted(counters, Err(self.rejection_for(context, failure.into()))),
         };
-        Ok(Acquired::Queued(Box::pin(waiting.map(move |ended| {
+        Ok(AcquireResult::Queued(Box::pin(waiting.map(move |ended| {
             let result = ended.map_err(ServiceError::from).and_then(|(ended, delivery)| {
                 let error = match ended {
-                    WaitOutcome::Granted(grant) => return Ok(Granted { grant: answer(grant), delivery }),
+                    WaitOutcome::Granted(grant) => return Ok(Granted { grant: response(grant), delivery }),
                     WaitOutcome::WaitTimeout => timeout(),
                     WaitOutcome::Ended(rejection) => rejection.into(),
                 };
@@ -89,11 +92,11 @@ impl Service {
         ttl: Option<Ttl>,
     ) -> ServiceResult<Grant> {
         self.run(context, Operation::Renew, Scope::Lock(lock), || async move {
-            let place = Place { lock: lock.clone(), key: attempt_key(lock, &token) };
+            let place = AttemptRef { lock: lock.clone(), key: attempt_key(lock, &token) };
             let margin = self.replica.lease_margin(&place);
             let grant = self.replica.propose(Renew { lock: place.lock, key: place.key, ttl }).await?;
             self.lock_metrics.renewed(lock.as_str(), margin);
-            Ok(answers::grant(lock, token, &grant))
+            Ok(responses::grant(lock, token, &grant))
         })
         .await
     }
@@ -108,7 +111,7 @@ impl Service {
     ) -> ServiceResult<Released> {
         self.run(context, Operation::Release, Scope::Lock(lock), || async move {
             let release = Release { lock: lock.clone(), key: attempt_key(lock, token), run };
-            Ok(answers::released(lock, &self.replica.propose(release).await?))
+            Ok(responses::released(lock, &self.replica.propose(release).await?))
         })
         .await
     }
@@ -124,7 +127,7 @@ impl Service {
             let key = attempt_key(lock, token);
             let found =
                 self.replica.read(Consistency::Linearizable, |table, now| table.look_up(lock, &key, now));
-            Ok(answers::attempt_status(lock, found.await?))
+            Ok(responses::attempt_status(lock, found.await?))
         })
         .await
     }
@@ -151,7 +154,7 @@ fn counted<T>(
 ) -> ServiceResult<T> {
     let code = result.as_ref().err().map(ServiceError::code);
     for counter in counters {
-        counter.answered(code);
+        counter.responded(code);
     }
     result
 }

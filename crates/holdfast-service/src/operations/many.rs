@@ -8,14 +8,14 @@ use holdfast_api::latest::{
 };
 use holdfast_core::command::{ReleaseMany, RenewMany};
 use holdfast_core::{
-    Item, LockList, LockListError, LockName, MANY_MAX, ManyGrant, Owner, Place, Rejection, Share,
+    AttemptRef, Item, LockList, LockListError, LockName, MANY_MAX, ManyGrant, Owner, Rejection, Share,
     TokenPlaces, Ttl, Wait,
 };
 use holdfast_replica::requests::{CallFailure, Consistency, ManyAttempt};
 use holdfast_replica::runtime::Overload;
 
 use super::locks::wait_timeout;
-use crate::checks::Acquired;
+use crate::checks::AcquireResult;
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
 use crate::operation::{Operation, Scope};
@@ -31,7 +31,7 @@ impl Service {
         &'a self,
         context: &'a RequestContext,
         (locks, token, owner, ttl, wait): (Vec<(LockName, Share)>, Option<Token>, Owner, Ttl, Wait),
-    ) -> ServiceResult<Acquired<'a, GrantMany>> {
+    ) -> ServiceResult<AcquireResult<'a, GrantMany>> {
         let names: Arc<[LockName]> = locks.iter().map(|(lock, _)| lock.clone()).collect();
         self.run_acquire(context, Operation::AcquireMany, Scope::Locks(names.clone()), || async move {
             let token = token_or_new(token)?;
@@ -78,7 +78,7 @@ impl Service {
         &self,
         context: &RequestContext,
         token: &Token,
-        named: Option<LockList<Place>>,
+        named: Option<LockList<AttemptRef>>,
         ttl: Option<Ttl>,
     ) -> ServiceResult<ManyGrant> {
         let key = many_key(token);
@@ -145,7 +145,7 @@ fn grant_many(token: Token, grant: &ManyGrant) -> GrantMany {
 }
 
 /// The result of a search as the list of one command; none if it is empty.
-fn found(places: Vec<Place>) -> ServiceResult<Option<LockList<Place>>> {
+fn found(places: Vec<AttemptRef>) -> ServiceResult<Option<LockList<AttemptRef>>> {
     if places.len() > MANY_MAX {
         let why = format!(
             "is required: the token has {} locks, and the limit per request is {MANY_MAX}",
@@ -156,13 +156,13 @@ fn found(places: Vec<Place>) -> ServiceResult<Option<LockList<Place>>> {
     Ok(LockList::new(places).ok())
 }
 
-fn named(names: Option<Vec<LockName>>, token: &Token) -> Result<Option<LockList<Place>>, ServiceError> {
+fn named(names: Option<Vec<LockName>>, token: &Token) -> Result<Option<LockList<AttemptRef>>, ServiceError> {
     let places = |names: Vec<_>| lock_list(names.into_iter().map(|name| place(name, token)), "names");
     names.map(places).transpose()
 }
 
-fn place(lock: LockName, token: &Token) -> Place {
-    Place { key: attempt_key(&lock, token), lock }
+fn place(lock: LockName, token: &Token) -> AttemptRef {
+    AttemptRef { key: attempt_key(&lock, token), lock }
 }
 
 fn lock_list<T: holdfast_core::OfLock>(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_access::Need;
+use holdfast_access::RequiredPermission;
 use holdfast_api::latest::{Digest, ErrorCode};
 use holdfast_core::{LockTable, Progress};
 use holdfast_replica::requests::{Consistency, NodeStatus};
@@ -20,7 +20,7 @@ impl Service {
     pub async fn readiness(&self, context: &RequestContext) -> ServiceResult<()> {
         self.run(context, Operation::Readiness, Scope::Any, || async move {
             let Some(error) = self.not_ready(&self.status()) else { return Ok(()) };
-            let is_known = is_at_health_port(context) || self.may(context, Need::Known);
+            let is_known = is_at_health_port(context) || self.may(context, RequiredPermission::Known);
             Err(if is_known {
                 error
             } else {
@@ -37,7 +37,7 @@ impl Service {
     ) -> ServiceResult<(NodeStatus, Option<ServiceError>)> {
         self.run(context, Operation::Readiness, Scope::Any, || async move {
             if !is_at_health_port(context) {
-                self.require(context, Need::Known)?;
+                self.require(context, RequiredPermission::Known)?;
             }
             let status = self.status();
             let error = self.not_ready(&status);

@@ -1,14 +1,14 @@
 //! Lists of locks, and the details of one lock.
 
-use holdfast_access::{Need, Right};
+use holdfast_access::{Permission, RequiredPermission};
 use holdfast_api::latest::{AttemptOptions, Lock, LockDetails, LockList};
 use holdfast_core::{
     ClusterTime, Criteria, LockName, LockPage, LockRow, LockTable, LockView, MINUTE_MS, OptionsView, Order,
-    RANKED_MAX, SurveyPage, SurveyQuery,
+    RANKED_MAX, ReportPage, ReportQuery,
 };
 use holdfast_replica::requests::Consistency;
 
-use super::answers::{self, rfc_3339};
+use super::responses::{self, rfc_3339};
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
@@ -60,7 +60,7 @@ impl Service {
                 ListOrder::Held => self.ranked(selection, criteria, Order::Held, limit, consistency).await?,
             };
             Ok(LockList {
-                locks: self.lock_answers(&page.locks, consistency).await,
+                locks: self.lock_responses(&page.locks, consistency).await,
                 next: page.next.as_ref().map(LockName::to_string),
                 total,
                 seq: page.seq,
@@ -71,7 +71,7 @@ impl Service {
     }
 
     /// Converts lock views to responses, adding Redis waiters and any blocking Redis key.
-    async fn lock_answers(&self, views: &[LockView], consistency: Consistency) -> Vec<Lock> {
+    async fn lock_responses(&self, views: &[LockView], consistency: Consistency) -> Vec<Lock> {
         let read =
             |table: &LockTable, now| views.iter().map(|view| table.plain_key(&view.name, now)).collect();
         // A node that is catching up serves linearizable reads, but rejects stale reads.
@@ -81,7 +81,7 @@ impl Service {
         views
             .iter()
             .zip(plain_keys)
-            .map(|(view, key)| answers::lock(view, key, &waiters, consistency))
+            .map(|(view, key)| responses::lock(view, key, &waiters, consistency))
             .collect()
     }
 
@@ -119,15 +119,16 @@ impl Service {
     ) -> ServiceResult<(LockPage, Option<u64>)> {
         let scan = self.scan(consistency).await?;
         let (now, filter) = (scan.now(), selection.filter(criteria));
-        let page = SurveyPage { order, is_reversed: false, after: None, limit: limit.min(RANKED_MAX) };
+        let page = ReportPage { order, is_reversed: false, after: None, limit: limit.min(RANKED_MAX) };
         let surveyed = self
-            .survey(
+            .lock_report(
                 scan,
-                SurveyQuery { filter, parent: String::new(), page, step_ms: MINUTE_MS },
+                ReportQuery { filter, parent: String::new(), page, step_ms: MINUTE_MS },
                 consistency,
             )
             .await?;
-        let (rows, totals, is_held) = (&surveyed.survey.locks, surveyed.survey.totals, order == Order::Held);
+        let (rows, totals, is_held) =
+            (&surveyed.lock_report.locks, surveyed.lock_report.totals, order == Order::Held);
         let name = |row: &LockRow| LockName::new(&row.name).ok();
         let names: Vec<_> = rows.iter().filter_map(name).collect();
         let mut locks = self.views(&names, now).await?;
@@ -161,8 +162,9 @@ impl Service {
             let (view, plain_key, done, options) = self.replica.read(consistency, read).await?;
             let [holder_options, waiter_options] =
                 options.map(|views| views.iter().map(|view| self.attempt_options(context, view)).collect());
-            let lock = answers::lock(&view, plain_key, &self.redis_clients.waiters(Some(lock)), consistency);
-            let done = done.map(answers::done_run);
+            let lock =
+                responses::lock(&view, plain_key, &self.redis_clients.waiters(Some(lock)), consistency);
+            let done = done.map(responses::done_run);
             Ok(LockDetails { lock, holder_options, waiter_options, done })
         })
         .await
@@ -172,11 +174,11 @@ impl Service {
         let readable = view
             .together_with
             .iter()
-            .filter(|lock| self.may(context, Need::Lock(Right::Read, lock.as_str())));
+            .filter(|lock| self.may(context, RequiredPermission::Lock(Permission::Read, lock.as_str())));
         AttemptOptions {
             since: view.since_unix_ms.and_then(rfc_3339),
-            mode: answers::mode(view.share),
-            permits: answers::permits(view.share),
+            mode: responses::mode(view.share),
+            permits: responses::permits(view.share),
             session: view.session.map(|session| session.to_string()),
             delay_ms: view.options.delay_ms(),
             min_hold_ms: view.options.min_hold_ms(),

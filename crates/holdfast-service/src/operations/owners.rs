@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use holdfast_access::{Need, Right};
+use holdfast_access::{Permission, RequiredPermission};
 use holdfast_api::latest::{
     ErrorCode, OwnerHoldStatus, OwnerReleased, OwnerStatus, OwnerWait, SessionEnded, parse_session_id,
 };
@@ -42,7 +42,7 @@ impl Service {
     ) -> ServiceResult<OwnerStatus> {
         self.run(context, Operation::ListHolds, Scope::Selection(selection), || async move {
             let wanted = Wanted { selection, owner: &owner, max_fence: Fence::MAX, limit };
-            let found = self.attempts(context, Right::Read, wanted, consistency).await?;
+            let found = self.attempts(context, Permission::Read, wanted, consistency).await?;
             let redis_connections = match found.takers.is_empty() {
                 true => None,
                 false => Some(self.redis_clients.connections_of(&self.replica, owner.as_str()).await),
@@ -82,7 +82,8 @@ impl Service {
             let by = context.intervention(by);
             let max_fence = max_fence.unwrap_or(Fence::MAX);
             let wanted = Wanted { selection, owner: &owner, max_fence, limit: ENDED_MAX };
-            let found = self.attempts(context, Right::Operate, wanted, Consistency::Linearizable).await?;
+            let found =
+                self.attempts(context, Permission::Operate, wanted, Consistency::Linearizable).await?;
             let ended = self.end_attempts(context, &found, &by).await?;
             let (of, who, why) = (owner.as_str(), by.by.as_str(), by.reason.as_str());
             let OwnerReleased { released, left, .. } = ended;
@@ -99,19 +100,19 @@ impl Service {
         .await
     }
 
-    /// Finds an owner's attempts at readable locks. Those for which the caller does not have `right` are only
+    /// Finds an owner's attempts at readable locks. Those for which the caller does not have `permission` are only
     /// counted.
     async fn attempts(
         &self,
         context: &RequestContext,
-        right: Right,
+        permission: Permission,
         Wanted { selection, owner, max_fence, limit }: Wanted<'_>,
         consistency: Consistency,
     ) -> ServiceResult<Attempts> {
         let scan = self.scan(consistency).await?;
         let criteria = Criteria { owner: Some(owner.clone()), ..Criteria::default() };
-        let filter = Filter::new(self.ranges_with(context, Right::Read, selection), criteria);
-        let allowed = self.ranges_with(context, right, selection);
+        let filter = Filter::new(self.ranges_with(context, Permission::Read, selection), criteria);
+        let allowed = self.ranges_with(context, permission, selection);
         Ok(self.overview.scans.fresh(move || scan.attempts(&filter, max_fence, &allowed, limit)).await?)
     }
 
@@ -178,7 +179,7 @@ impl Service {
                 let detail = detail.filter(|detail| self.may_see(context, detail)).ok_or_else(no_such_session)?;
                 context.audit_field("owner", detail.session.owner.as_str());
                 self.require_operate(context, &detail)?;
-                let last_ticket = (!self.may(context, Need::Prefix(Right::Operate, ""))).then_some(seen);
+                let last_ticket = (!self.may(context, RequiredPermission::Prefix(Permission::Operate, ""))).then_some(seen);
                 let command = ForceEndSession { id: number, last_ticket, by: by.clone() };
                 if unless_over(self.replica.propose(command)).await?.ok_or_else(no_such_session)? {
                     let (released, who, why) = (detail.session.held, by.by.as_str(), by.reason.as_str());
@@ -197,12 +198,12 @@ impl Service {
     /// Requires `operate` on all of the session's locks, without revealing names that the caller may not read.
     fn require_operate(&self, context: &RequestContext, detail: &SessionDetail) -> ServiceResult<()> {
         let mut locks = detail.holds.iter().chain(&detail.waits).map(LockName::as_str).peekable();
-        let all_locks = Need::Prefix(Right::Operate, "");
+        let all_locks = RequiredPermission::Prefix(Permission::Operate, "");
         if locks.peek().is_none() {
             return self.require(context, all_locks);
         }
-        locks.try_for_each(|lock| match self.may(context, Need::Lock(Right::Read, lock)) {
-            true => self.require(context, Need::Lock(Right::Operate, lock)),
+        locks.try_for_each(|lock| match self.may(context, RequiredPermission::Lock(Permission::Read, lock)) {
+            true => self.require(context, RequiredPermission::Lock(Permission::Operate, lock)),
             false => self.require(context, all_locks),
         })
     }

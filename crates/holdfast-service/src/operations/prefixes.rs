@@ -1,6 +1,6 @@
 //! The prefixes of the lock names that the cluster owns.
 
-use holdfast_access::Need;
+use holdfast_access::RequiredPermission;
 use holdfast_api::latest::{ClusterPrefixes, ErrorCode, LIST_LIMIT_DEFAULT, PrefixChange};
 use holdfast_core::command::SetPrefixes;
 use holdfast_core::{Ownership, Prefixes};
@@ -20,7 +20,7 @@ impl Service {
     ) -> ServiceResult<ClusterPrefixes> {
         self.run(context, Operation::GetPrefixes, Scope::Any, || async move {
             let mut prefixes = self.read_prefixes(within).await?;
-            if !self.may(context, Need::Admin) {
+            if !self.may(context, RequiredPermission::Admin) {
                 prefixes.hidden = self.retain_readable(context, &mut prefixes.foreign_locks);
             }
             Ok(prefixes)

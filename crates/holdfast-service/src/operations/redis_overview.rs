@@ -1,6 +1,6 @@
 //! An overview of the Redis keys and clients. It never includes a key's value.
 
-use holdfast_access::{Need, Right};
+use holdfast_access::{Permission, RequiredPermission};
 use holdfast_api::latest::{KeyTotals, RedisOverview};
 use holdfast_core::{LockTable, NameRange};
 use holdfast_replica::requests::Consistency;
@@ -22,11 +22,12 @@ impl Service {
         self.run(context, Operation::GetOverview, Scope::Selection(selection), || async move {
             let read = |table: &LockTable, now| (table.scan(now), table.key_usage().bytes);
             let (scan, bytes) = self.replica.read(consistency, read).await?;
-            let query = (self.ranges_with(context, Right::Read, selection), selection.start().to_owned());
+            let query =
+                (self.ranges_with(context, Permission::Read, selection), selection.start().to_owned());
             let count = move |(ranges, parent): &(Vec<NameRange>, String)| scan.key_prefixes(ranges, parent);
             let keys = self.overview.key_scans.shared(query, count).await?;
             let (nodes, clients) = self.redis_clients.ports(&self.replica).await;
-            let restricted = !self.may(context, Need::Prefix(Right::Read, ""));
+            let restricted = !self.may(context, RequiredPermission::Prefix(Permission::Read, ""));
             Ok(RedisOverview {
                 bytes,
                 totals: totals(selection.start(), keys.totals),

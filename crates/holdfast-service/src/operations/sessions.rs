@@ -1,6 +1,6 @@
 //! Sessions: one lease shared by many locks.
 
-use holdfast_access::{Need, Right};
+use holdfast_access::{Permission, RequiredPermission};
 use holdfast_api::latest::{
     Fenced, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary, Token,
     parse_session_id,
@@ -189,12 +189,13 @@ impl Service {
         let is_own = context
             .caller()
             .is_some_and(|caller| detail.session.owner.caller() == Some(caller.name.as_str()));
-        let is_readable = |lock: &LockName| self.may(context, Need::Lock(Right::Read, lock.as_str()));
+        let is_readable =
+            |lock: &LockName| self.may(context, RequiredPermission::Lock(Permission::Read, lock.as_str()));
         is_own || self.may_read_all(context) || detail.holds.iter().chain(&detail.waits).any(is_readable)
     }
 
     fn may_read_all(&self, context: &RequestContext) -> bool {
-        self.may(context, Need::Prefix(Right::Read, ""))
+        self.may(context, RequiredPermission::Prefix(Permission::Read, ""))
     }
 }
 

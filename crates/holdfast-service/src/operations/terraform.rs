@@ -3,7 +3,7 @@
 //! They send a `LockInfo` whose `ID` identifies the attempt. The `ID` is not secret: a blocked client sees it. They never renew.
 //! Depending on its version, `force-unlock` sends no body or only the `ID`.
 
-use holdfast_access::{Need, Right};
+use holdfast_access::{Permission, RequiredPermission};
 use holdfast_api::latest::{Acquisition, ErrorCode, Grant, InvalidArgument, Released, Token};
 use holdfast_core::command::{ForceRelease, Release};
 use holdfast_core::{
@@ -13,7 +13,7 @@ use holdfast_core::{
 use holdfast_replica::requests::{CallFailure, Consistency};
 use serde_json::{Map, Value, json};
 
-use crate::checks::{Acquired, Granted};
+use crate::checks::{AcquireResult, Granted};
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
 use crate::operation::{Operation, Scope};
@@ -60,8 +60,8 @@ impl Service {
                 options: HoldOptions::default(),
             };
             match self.start_acquire(context, lock, key_functions(context)[0], Ok(request)).await {
-                Ok(Acquired::Granted(granted)) => Ok(StateLock::Granted(granted)),
-                Ok(Acquired::Queued(wait)) => wait.await.map(StateLock::Granted),
+                Ok(AcquireResult::Granted(granted)) => Ok(StateLock::Granted(granted)),
+                Ok(AcquireResult::Queued(wait)) => wait.await.map(StateLock::Granted),
                 Err(error) if error.code() == ErrorCode::Held => {
                     let info = holder_info(self.holders(lock).await?.first());
                     context.refuse(None, ErrorCode::Held);
@@ -108,9 +108,10 @@ impl Service {
 
     /// The `ID` is public and proves nothing. The holder may unlock, and another caller needs `operate`.
     async fn authorize_unlock(&self, context: &RequestContext, lock: &LockName) -> ServiceResult<()> {
-        let [hold, operate] = [Right::Hold, Right::Operate].map(|right| Need::Lock(right, lock.as_str()));
+        let [hold, operate] = [Permission::Hold, Permission::Operate]
+            .map(|permission| RequiredPermission::Lock(permission, lock.as_str()));
         // A certificate that the access policy does not list may have the name of another caller's section.
-        let caller = context.caller().filter(|_| self.may(context, Need::Known));
+        let caller = context.caller().filter(|_| self.may(context, RequiredPermission::Known));
         match self.holders(lock).await?.iter().find_map(|holder| holder.owner.caller()) {
             Some(holder) if caller.is_some_and(|caller| caller.name.as_str() == holder) => Ok(()),
             Some(_) if self.may(context, hold) => self.require(context, operate),
@@ -120,7 +121,7 @@ impl Service {
     }
 
     async fn force_unlock(&self, context: &RequestContext, lock: &LockName) -> ServiceResult<()> {
-        self.require(context, Need::Lock(Right::Operate, lock.as_str()))?;
+        self.require(context, RequiredPermission::Lock(Permission::Operate, lock.as_str()))?;
         let by = Intervention {
             by: Owner::new("force-unlock").expect("a short label"),
             reason: Reason::new(

@@ -23,7 +23,7 @@ pub struct Sample {
 pub(crate) struct ClusterLog {
     latest: Option<Sample>,
     /// The last reported status of each member.
-    answered: BTreeMap<u64, Member>,
+    responded: BTreeMap<u64, Member>,
     events: VecDeque<(Instant, ClusterEvent)>,
     /// How many events there were since the start.
     count: usize,
@@ -36,15 +36,15 @@ impl ClusterLog {
 
     /// The last known client URL of each member, also of those that are down.
     pub(crate) fn client_urls(&self) -> impl Iterator<Item = &str> {
-        self.answered.values().filter_map(|member| member.client_url.as_deref())
+        self.responded.values().filter_map(|member| member.client_url.as_deref())
     }
 
     pub(super) fn last_known_url(&self, id: u64) -> Option<MemberUrl> {
-        Some(MemberUrl { id, client_url: self.answered.get(&id)?.client_url.clone()? })
+        Some(MemberUrl { id, client_url: self.responded.get(&id)?.client_url.clone()? })
     }
 
     pub(crate) fn knows_all_urls(&self) -> bool {
-        self.latest.as_ref().is_some_and(|sample| sample.cluster.members.len() == self.answered.len())
+        self.latest.as_ref().is_some_and(|sample| sample.cluster.members.len() == self.responded.len())
     }
 
     /// Returns the kept events after the first `seen`, and advances `seen`.
@@ -98,7 +98,7 @@ impl ClusterLog {
                 self.push("member", Some(id), format!("node {id} {change}"));
             }
             if let (Some(before), Some(version), Some(speaks)) =
-                (self.answered.get(&id), &member.version, member.speaks)
+                (self.responded.get(&id), &member.version, member.speaks)
                 && (&before.version, before.speaks) != (&member.version, member.speaks)
             {
                 let detail =
@@ -107,7 +107,7 @@ impl ClusterLog {
             }
         }
         for id in old.iter().map(|it| it.id).filter(|id| new.iter().all(|it| it.id != *id)) {
-            self.answered.remove(&id);
+            self.responded.remove(&id);
             self.push("member", Some(id), format!("node {id} was removed"));
         }
     }
@@ -130,8 +130,8 @@ impl ClusterLog {
     }
 
     fn keep(&mut self, sample: Sample) {
-        let answering = sample.cluster.members.iter().filter(|member| member.version.is_some());
-        self.answered.extend(answering.map(|member| (member.id, member.clone())));
+        let responding = sample.cluster.members.iter().filter(|member| member.version.is_some());
+        self.responded.extend(responding.map(|member| (member.id, member.clone())));
         self.latest = Some(sample);
     }
 }
@@ -139,11 +139,11 @@ impl ClusterLog {
 fn member_changes(old: Option<&Member>, new: &Member) -> Vec<String> {
     let role = if new.voter { "a voter" } else { "a learner" };
     let Some(old) = old else { return vec![format!("has joined as {role}")] };
-    let answers = if new.version.is_some() { "is responding" } else { "is not responding" };
+    let responses = if new.version.is_some() { "is responding" } else { "is not responding" };
     let changes = [
         (old.voter != new.voter).then(|| format!("is now {role}")),
         (old.peer_addr != new.peer_addr).then(|| format!("has moved to {}", new.peer_addr)),
-        (old.version.is_some() != new.version.is_some()).then(|| answers.to_owned()),
+        (old.version.is_some() != new.version.is_some()).then(|| responses.to_owned()),
     ];
     changes.into_iter().flatten().collect()
 }

@@ -12,7 +12,7 @@
 //! 2. `schedule` runs the job with a small work budget. Most jobs finish within it and commit directly.
 //! 3. A job that exceeds the budget is rolled back. `heavy` runs it again, throttled, with the full budget.
 //! 4. Jobs that contend for one key, such as a counter, share a log entry through `group_commit`.
-//! 5. After the commit, fencing tokens are filled into the replies that need them, and `takes` counts the locks that
+//! 5. After the commit, fencing tokens are filled into the replies that need them, and `acquires` counts the locks that
 //!    were acquired or found held.
 //!
 //! Within each run, `threads` picks the thread, and `execute` and `command` run the commands. `absent` and `checks`
@@ -27,7 +27,7 @@
 //!   error must say that the outcome is unknown.
 //! - Once a client is known to have disconnected, no new lock is proposed for it, but its releases still run.
 
-pub(super) mod absent;
+mod acquires;
 pub(super) mod batch;
 mod checks;
 mod command;
@@ -36,7 +36,7 @@ pub(super) mod group_commit;
 pub(super) mod heavy;
 pub(super) mod job;
 mod schedule;
-mod takes;
 mod threads;
 mod transaction;
+pub(super) mod upstream_cache;
 pub(super) mod usage;

@@ -48,7 +48,7 @@ impl RedisService {
         service.replica.on_key_changes(Arc::new(move |item| feed.report(item)));
         service.redis_metrics.set_key_bytes_max(options.key_bytes_max);
         let replica = service.replica.clone();
-        service.redis_clients.answer_members(&replica);
+        service.redis_clients.handle_member_queries(&replica);
         let engine = Engine::start()?;
         Ok(Arc::new_cyclic(|this| Self {
             this: this.clone(),

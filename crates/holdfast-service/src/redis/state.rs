@@ -18,7 +18,7 @@ use super::run::heavy::HeavyThrottles;
 use super::scripts::cache::ScriptCache;
 use super::waiters::key_listeners::KeyListeners;
 use crate::metrics::RedisMetrics;
-use crate::redis::run::absent::OtherStore;
+use crate::redis::run::upstream_cache::OtherStore;
 use crate::service::Service;
 
 /// How the Redis port of a node is set up.

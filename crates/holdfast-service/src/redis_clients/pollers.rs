@@ -16,13 +16,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(6);
 /// A poller is assumed to have given up after twice its last retry interval plus this time.
 const GRACE: Duration = Duration::from_secs(1);
 /// How many times a client may try a lock before it blocks on a signal.
-const TAKES_BEFORE_SLEEP: u64 = 3;
+const ACQUIRES_BEFORE_SLEEP: u64 = 3;
 const LOCKS_MAX: usize = 4_096;
 const ATTEMPTS_MAX: usize = 32_768;
 const ATTEMPTS_PER_LOCK_MAX: usize = 1_024;
 
 /// A lock attempt that failed because the lock was held.
-pub(crate) struct RefusedTake {
+pub(crate) struct RefusedAcquire {
     pub(crate) key: Key,
     /// A hash of the attempt's value, if the value is long enough to be a random token.
     pub(crate) token: Option<u64>,
@@ -63,29 +63,30 @@ enum Identity {
 struct Attempt {
     owner: Owner,
     connection: u64,
-    takes: u64,
+    acquires: u64,
     first_at: Instant,
     last_at: Instant,
     pause: Duration,
 }
 
 impl Pollers {
-    pub(crate) fn refused(&self, name: &LockName, take: &RefusedTake, owner: &Owner, connection: u64) {
+    pub(crate) fn refused(&self, name: &LockName, acquire: &RefusedAcquire, owner: &Owner, connection: u64) {
         let Table { locks, len } = &mut *self.0.lock();
         // A busy cache must leave room for the pollers of real locks.
-        if take.blocker == Blocker::PlainKey && (locks.len() >= LOCKS_MAX / 4 || *len >= ATTEMPTS_MAX / 4) {
+        if acquire.blocker == Blocker::PlainKey && (locks.len() >= LOCKS_MAX / 4 || *len >= ATTEMPTS_MAX / 4)
+        {
             return;
         }
         if locks.len() >= LOCKS_MAX && !locks.contains_key(name) {
             return;
         }
         let attempts = locks.entry(name.clone()).or_default();
-        let token = take.token.map(|token| attempts.hasher().hash_one((token, owner.as_str())));
+        let token = acquire.token.map(|token| attempts.hasher().hash_one((token, owner.as_str())));
         let now = Instant::now();
         let mut repeats = |identity, pause_max| {
             if let Some(known) = attempts.get_mut(&identity).filter(|known| now - known.last_at <= pause_max)
             {
-                known.takes += 1;
+                known.acquires += 1;
                 known.connection = connection;
                 known.pause = now - std::mem::replace(&mut known.last_at, now);
                 return true;
@@ -98,7 +99,7 @@ impl Pollers {
                     Attempt {
                         owner,
                         connection,
-                        takes: 1,
+                        acquires: 1,
                         first_at: now,
                         last_at: now,
                         pause: Duration::ZERO,
@@ -111,7 +112,7 @@ impl Pollers {
             attempts.remove(&Identity::Connection(connection));
             return;
         }
-        let pause_max = match take.blocker {
+        let pause_max = match acquire.blocker {
             Blocker::NativeLock => PAUSE_MAX,
             // A client that loses to a different holder each time does not count as waiting.
             Blocker::Take { age } => age.min(PAUSE_MAX),
@@ -148,9 +149,9 @@ impl Pollers {
     ) -> Vec<(LockName, RedisWaiter)> {
         let mut waiters = Vec::new();
         for (name, attempts) in selected(&self.0.lock().locks, only) {
-            for Attempt { owner, takes, first_at, last_at, pause, .. } in attempts.values() {
-                let is_polling = *takes > 1 && last_at.elapsed() < 2 * *pause + GRACE;
-                if is_polling && (*takes > TAKES_BEFORE_SLEEP || !sleeps(name, owner)) {
+            for Attempt { owner, acquires, first_at, last_at, pause, .. } in attempts.values() {
+                let is_polling = *acquires > 1 && last_at.elapsed() < 2 * *pause + GRACE;
+                if is_polling && (*acquires > ACQUIRES_BEFORE_SLEEP || !sleeps(name, owner)) {
                     let waiter = RedisWaiter {
                         owner: owner.clone(),
                         method: WaitMethod::Polling,
@@ -173,8 +174,9 @@ mod tests {
         let pollers = Pollers::default();
         let owner = Owner::new("a").unwrap();
         let refuse = |name: &str, blocker| {
-            let take = RefusedTake { key: Key::new(0, name.as_bytes()).unwrap(), token: Some(1), blocker };
-            pollers.refused(&take.key.display_name(), &take, &owner, 1);
+            let acquire =
+                RefusedAcquire { key: Key::new(0, name.as_bytes()).unwrap(), token: Some(1), blocker };
+            pollers.refused(&acquire.key.display_name(), &acquire, &owner, 1);
         };
         for number in 0..LOCKS_MAX {
             refuse(&format!("cache:{number}"), Blocker::PlainKey);

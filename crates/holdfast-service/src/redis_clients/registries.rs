@@ -15,7 +15,7 @@ use holdfast_core::{Fence, LockName, Owner, RedisWaiter, WaitMethod};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{RefusedTake, ms_since, selected};
+use super::{RefusedAcquire, ms_since, selected};
 
 /// Lock attempts within this interval of each other belong to one burst.
 const BURST_GAP: Duration = Duration::from_millis(50);
@@ -84,7 +84,7 @@ struct Attempt {
     connection: u64,
     since: Instant,
     last_at: Instant,
-    takes_in_burst: u64,
+    acquires_in_burst: u64,
     /// The client slept before this burst, so the burst may start with the final try of an earlier call.
     has_slept: bool,
     /// The fencing token of the blocking hold, once known.
@@ -93,18 +93,18 @@ struct Attempt {
 
 impl Attempt {
     fn is_asleep(&self) -> bool {
-        self.takes_in_burst == 2 || (self.has_slept && self.takes_in_burst == 3)
+        self.acquires_in_burst == 2 || (self.has_slept && self.acquires_in_burst == 3)
     }
 
-    fn count_take(&mut self, connection: u64, follows_subscription: bool) {
+    fn count_acquire(&mut self, connection: u64, follows_subscription: bool) {
         if self.last_at.elapsed() > BURST_GAP {
             self.has_slept = self.is_asleep();
-            self.takes_in_burst = 0;
+            self.acquires_in_burst = 0;
             if !self.has_slept {
                 self.since = Instant::now();
             }
         }
-        self.takes_in_burst = if follows_subscription { 2 } else { self.takes_in_burst + 1 };
+        self.acquires_in_burst = if follows_subscription { 2 } else { self.acquires_in_burst + 1 };
         self.connection = connection;
         self.last_at = Instant::now();
         self.hold = None;
@@ -131,17 +131,17 @@ impl Registries {
     pub(crate) fn refused(
         &self,
         name: &LockName,
-        take: &RefusedTake,
+        acquire: &RefusedAcquire,
         owner: &Owner,
         connection: u64,
     ) -> bool {
-        let Some(token) = take.token else { return false };
+        let Some(token) = acquire.token else { return false };
         let mut table = self.0.lock();
-        let Some((registry, follows_subscription)) = table.registry_of(owner, &take.key) else {
+        let Some((registry, follows_subscription)) = table.registry_of(owner, &acquire.key) else {
             return false;
         };
         if let Some(attempt) = table.attempts.get_mut(name).and_then(|attempts| attempts.get_mut(&token)) {
-            attempt.count_take(connection, follows_subscription);
+            attempt.count_acquire(connection, follows_subscription);
             return attempt.is_asleep();
         }
         if table.len >= ATTEMPTS_MAX {
@@ -149,11 +149,11 @@ impl Registries {
         }
         let attempt = Attempt {
             registry: Arc::downgrade(&registry),
-            key: take.key.clone(),
+            key: acquire.key.clone(),
             connection,
             since: Instant::now(),
             last_at: Instant::now(),
-            takes_in_burst: if follows_subscription { 2 } else { 1 },
+            acquires_in_burst: if follows_subscription { 2 } else { 1 },
             has_slept: false,
             hold: None,
         };
@@ -249,11 +249,11 @@ mod tests {
     async fn after_bursts(name: &str, bursts: &[usize]) -> (Registries, Arc<Registry>) {
         let registries = Registries::default();
         let registry = registries.subscribed(Registry::new(&owner(), name, None));
-        let take = RefusedTake { key: key(), token: Some(1), blocker: Blocker::NativeLock };
-        for takes in bursts {
+        let acquire = RefusedAcquire { key: key(), token: Some(1), blocker: Blocker::NativeLock };
+        for acquires in bursts {
             sleep(Duration::from_secs(10)).await;
-            for _ in 0..*takes {
-                registries.refused(&key().display_name(), &take, &owner(), 1);
+            for _ in 0..*acquires {
+                registries.refused(&key().display_name(), &acquire, &owner(), 1);
             }
         }
         (registries, registry)
@@ -281,8 +281,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_first_call_of_a_registry_counts_from_its_subscription_until_it_gives_up() {
         let (registries, _registry) = after_bursts("app", &[]).await;
-        let take = RefusedTake { key: key(), token: Some(1), blocker: Blocker::NativeLock };
-        let is_asleep = [(); 2].map(|()| registries.refused(&key().display_name(), &take, &owner(), 1));
+        let acquire = RefusedAcquire { key: key(), token: Some(1), blocker: Blocker::NativeLock };
+        let is_asleep = [(); 2].map(|()| registries.refused(&key().display_name(), &acquire, &owner(), 1));
         assert_eq!(is_asleep, [true, false]);
     }
 
@@ -299,8 +299,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_force_release_wakes_only_a_registry_that_was_refused_the_lock() {
-        for (name, takes, messages) in [("app", 2, 1), ("app", 0, 0), ("ap", 2, 0)] {
-            let (registries, _registry) = after_bursts(name, &[takes]).await;
+        for (name, acquires, messages) in [("app", 2, 1), ("app", 0, 0), ("ap", 2, 0)] {
+            let (registries, _registry) = after_bursts(name, &[acquires]).await;
             assert_eq!(registries.release_messages(&[key().display_name()].into()).len(), messages);
         }
     }

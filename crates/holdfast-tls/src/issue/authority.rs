@@ -19,7 +19,7 @@ const FIND_CA: &str = "Run `holdfast certs ca` first, or specify the CA's direct
 
 /// A directory with `ca.crt` and `ca.key`.
 pub struct Authority {
-    pub(super) folder: PathBuf,
+    pub(super) directory: PathBuf,
     /// The CAs in `ca.crt`. There are several during a CA rotation.
     pub(super) trusted: Vec<Certificate>,
     /// The CA that `ca.key` belongs to.
@@ -51,8 +51,10 @@ impl Authority {
     ///
     /// # Errors
     /// The directory has a CA already, or cannot be written.
-    pub fn create(folder: &Path, validity: Validity) -> Result<Self, FolderError> {
-        if let Some(path) = [CA_KEY, CA_CRT].iter().map(|name| folder.join(name)).find(|path| path.exists()) {
+    pub fn create(directory: &Path, validity: Validity) -> Result<Self, FolderError> {
+        if let Some(path) =
+            [CA_KEY, CA_CRT].iter().map(|name| directory.join(name)).find(|path| path.exists())
+        {
             return Err(FolderError::new(
                 path,
                 "already exists",
@@ -66,12 +68,12 @@ impl Authority {
         let mut params = validity.params(&format!("{OWN_CA_PREFIX}{id}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let certificate = params.self_signed(&key).map_err(|error| cannot_sign(folder, &error))?;
+        let certificate = params.self_signed(&key).map_err(|error| cannot_sign(directory, &error))?;
         write_files(
-            folder,
+            directory,
             &[(CA_KEY, key.serialize_pem().as_bytes()), (CA_CRT, certificate.pem().as_bytes())],
         )?;
-        let ca = Self::open(folder)?;
+        let ca = Self::open(directory)?;
         Lists::gather(&ca, &[])?.save()?;
         Ok(ca)
     }
@@ -80,9 +82,9 @@ impl Authority {
     ///
     /// # Errors
     /// A file is missing or damaged, the key belongs to no CA in `ca.crt`, or the CA has expired.
-    pub fn open(folder: &Path) -> Result<Self, FolderError> {
-        let key_file = PemFile::require(folder, CA_KEY, FIND_CA)?;
-        let file = PemFile::require(folder, CA_CRT, FIND_CA)?;
+    pub fn open(directory: &Path) -> Result<Self, FolderError> {
+        let key_file = PemFile::require(directory, CA_KEY, FIND_CA)?;
+        let file = PemFile::require(directory, CA_CRT, FIND_CA)?;
         let key = KeyPair::try_from(&key_file.private_key()?).map_err(|_| key_file.damaged())?;
         let trusted = file.certificates()?;
         let has_key = |ca: &&Certificate| *ca.x509().public_key().subject_public_key.data == *key.der_bytes();
@@ -96,7 +98,7 @@ impl Authority {
             );
         }
         let issuer = Issuer::from_ca_cert_der(&certificate.der, key).map_err(|_| file.damaged())?;
-        Ok(Self { folder: folder.to_owned(), trusted, certificate, issuer })
+        Ok(Self { directory: directory.to_owned(), trusted, certificate, issuer })
     }
 
     /// When the CA expires.
@@ -108,11 +110,11 @@ impl Authority {
     ///
     /// # Errors
     /// A revocation list is damaged, or the directory cannot be written.
-    pub fn issue(&self, subject: &Subject, validity: Validity, folder: &Path) -> Result<(), FolderError> {
+    pub fn issue(&self, subject: &Subject, validity: Validity, directory: &Path) -> Result<(), FolderError> {
         let key = new_key();
         let signed = subject.params(validity).signed_by(&key, &self.issuer);
-        let certificate = signed.map_err(|error| cannot_sign(&self.folder, &error))?.pem();
-        let lists = Lists::gather(self, &[folder.to_owned()])?;
+        let certificate = signed.map_err(|error| cannot_sign(&self.directory, &error))?.pem();
+        let lists = Lists::gather(self, &[directory.to_owned()])?;
         // A CA's directory may be read-only. Its lists are gathered again the next time.
         let _ = lists.save();
         let files = [
@@ -120,49 +122,54 @@ impl Authority {
             (REVOKED_CRL, lists.encode(&[])),
             (TLS_KEY, key.serialize_pem()),
             (TLS_CRT, certificate),
-            (REPLACED_CRT, encode(&valid_certificates(folder)?)),
+            (REPLACED_CRT, encode(&valid_certificates(directory)?)),
         ];
         let files =
             files.iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| (*name, text.as_bytes()));
-        write_files(folder, &files.collect::<Vec<_>>())
+        write_files(directory, &files.collect::<Vec<_>>())
     }
 
     /// Reads the certificate in a directory. It may have expired.
     ///
     /// # Errors
     /// There is none, it has no role, or no CA in `ca.crt` has signed it.
-    pub fn inspect(&self, folder: &Path) -> Result<Issued, FolderError> {
-        let (file, certificate) = leaf(folder)?;
+    pub fn inspect(&self, directory: &Path) -> Result<Issued, FolderError> {
+        let (file, certificate) = leaf(directory)?;
         if !self.trusted.iter().any(|ca| ca.has_signed(&certificate)) {
-            return Err(other_ca(folder));
+            return Err(other_ca(directory));
         }
         let subject = Subject::of(&certificate.x509()).ok_or_else(|| {
             file.error("was not created by `holdfast certs`", "Use the tool that created it")
         })?;
-        Ok(Issued { subject, expires: certificate.until, is_revoked: self.is_revoked(folder)?, certificate })
+        Ok(Issued {
+            subject,
+            expires: certificate.until,
+            is_revoked: self.is_revoked(directory)?,
+            certificate,
+        })
     }
 
     /// Whether the certificate in a directory is revoked, by the CA's lists or by those in that directory.
     ///
     /// # Errors
     /// There is no certificate, or a list of the CA is damaged.
-    pub fn is_revoked(&self, folder: &Path) -> Result<bool, FolderError> {
-        Ok(Lists::gather(self, &[folder.to_owned()])?.revokes(&leaf(folder)?.1))
+    pub fn is_revoked(&self, directory: &Path) -> Result<bool, FolderError> {
+        Ok(Lists::gather(self, &[directory.to_owned()])?.revokes(&leaf(directory)?.1))
     }
 
     /// Adds the certificate in a directory, and those that it has replaced, to the CA's `revoked.crl`, and returns its owner.
     ///
     /// # Errors
     /// No CA in `ca.crt` has issued it, or the list cannot be written.
-    pub fn revoke(&self, folder: &Path) -> Result<Subject, FolderError> {
-        let issued = self.inspect(folder)?;
-        let mut revoked = valid_certificates(folder)?;
+    pub fn revoke(&self, directory: &Path) -> Result<Subject, FolderError> {
+        let issued = self.inspect(directory)?;
+        let mut revoked = valid_certificates(directory)?;
         revoked.push(issued.certificate);
-        let mut lists = Lists::gather_all(self, folder)?;
+        let mut lists = Lists::gather_all(self, directory)?;
         lists.add(&revoked)?;
         lists.save()?;
         // A copy of the list here stops a later CA from renewing this certificate. Ignore errors: the directory may be read-only.
-        let _ = lists.copy_to(folder);
+        let _ = lists.copy_to(directory);
         Ok(issued.subject)
     }
 
@@ -171,10 +178,10 @@ impl Authority {
     ///
     /// # Errors
     /// A list of the CA is damaged, or a directory cannot be written.
-    pub fn update_lists(&self, folders: &[PathBuf]) -> Result<(), FolderError> {
-        let lists = Lists::gather(self, folders)?;
+    pub fn update_lists(&self, directories: &[PathBuf]) -> Result<(), FolderError> {
+        let lists = Lists::gather(self, directories)?;
         let _ = lists.save(); // As in `issue`.
-        folders.iter().map(|folder| lists.copy_to(folder)).fold(Ok(()), Result::and)
+        directories.iter().map(|directory| lists.copy_to(directory)).fold(Ok(()), Result::and)
     }
 
     /// How many certificates the CA's `revoked.crl` revokes.
@@ -182,7 +189,7 @@ impl Authority {
     /// # Errors
     /// It is damaged.
     pub fn revoked_count(&self) -> Result<usize, FolderError> {
-        Ok(revocation::count(RevocationList::read(&self.folder)?.iter()))
+        Ok(revocation::count(RevocationList::read(&self.directory)?.iter()))
     }
 
     /// The names of the CAs from `holdfast certs ca` that `ca.crt` has, and whose lists were not found.
@@ -196,16 +203,16 @@ impl Authority {
     }
 }
 
-fn leaf(folder: &Path) -> Result<(PemFile, Certificate), FolderError> {
-    let file = PemFile::require(folder, TLS_CRT, "Specify a directory created by `holdfast certs`")?;
+fn leaf(directory: &Path) -> Result<(PemFile, Certificate), FolderError> {
+    let file = PemFile::require(directory, TLS_CRT, "Specify a directory created by `holdfast certs`")?;
     let leaf = file.certificates()?.swap_remove(0);
     Ok((file, leaf))
 }
 
 /// The directory's current and replaced certificates that have not expired.
-fn valid_certificates(folder: &Path) -> Result<Vec<Certificate>, FolderError> {
-    let replaced = PemFile::read(folder, REPLACED_CRT)?.map(|file| file.certificates()).transpose()?;
-    let all = replaced.into_iter().flatten().chain(leaf(folder).ok().map(|(_, leaf)| leaf));
+fn valid_certificates(directory: &Path) -> Result<Vec<Certificate>, FolderError> {
+    let replaced = PemFile::read(directory, REPLACED_CRT)?.map(|file| file.certificates()).transpose()?;
+    let all = replaced.into_iter().flatten().chain(leaf(directory).ok().map(|(_, leaf)| leaf));
     Ok(all
         .filter(|certificate| certificate.until > SystemTime::now() && !certificate.x509().is_ca())
         .collect())
@@ -220,13 +227,17 @@ fn new_key() -> KeyPair {
     KeyPair::generate_for(&rcgen::PKCS_ECDSA_P384_SHA384).expect("the system gives random numbers")
 }
 
-fn other_ca(folder: &Path) -> FolderError {
-    FolderError::new(folder.join(TLS_CRT), "is issued by another CA", "Specify that CA's directory with --ca")
+fn other_ca(directory: &Path) -> FolderError {
+    FolderError::new(
+        directory.join(TLS_CRT),
+        "is issued by another CA",
+        "Specify that CA's directory with --ca",
+    )
 }
 
-pub(super) fn cannot_sign(folder: &Path, error: &rcgen::Error) -> FolderError {
+pub(super) fn cannot_sign(directory: &Path, error: &rcgen::Error) -> FolderError {
     FolderError::new(
-        folder.join(CA_KEY),
+        directory.join(CA_KEY),
         format!("cannot sign: {error}"),
         "Use a CA from `holdfast certs ca`",
     )

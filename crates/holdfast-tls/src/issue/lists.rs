@@ -29,9 +29,10 @@ pub(super) struct Lists<'a> {
 
 impl<'a> Lists<'a> {
     /// Reads the lists of the CA, of the related CAs and of these certificate directories.
-    pub(super) fn gather(ca: &'a Authority, folders: &[PathBuf]) -> Result<Self, FolderError> {
-        let near =
-            subfolders(&ca.folder).chain([ca.folder.join("..")]).filter(|near| near.join(CA_KEY).exists());
+    pub(super) fn gather(ca: &'a Authority, directories: &[PathBuf]) -> Result<Self, FolderError> {
+        let near = subdirectories(&ca.directory)
+            .chain([ca.directory.join("..")])
+            .filter(|near| near.join(CA_KEY).exists());
         let is_related = |other: &Authority| {
             other.certificate != ca.certificate
                 && (ca.trusted.contains(&other.certificate) || other.trusted.contains(&ca.certificate))
@@ -39,12 +40,12 @@ impl<'a> Lists<'a> {
         let related = near.filter_map(|near| Authority::open(&near).ok()).filter(is_related).collect();
         let mut this = Self { ca, related, lists: Vec::new() };
         let of_cas: Result<Vec<_>, _> =
-            this.signers().map(|signer| RevocationList::read(&signer.folder)).collect();
+            this.signers().map(|signer| RevocationList::read(&signer.directory)).collect();
         of_cas?.into_iter().flatten().for_each(|list| this.insert(list));
-        for folder in folders {
+        for directory in directories {
             // A damaged copy is replaced, and so is one that no known CA has signed.
-            let cas = [this.trusted(), cas_in(folder)].concat();
-            for list in RevocationList::read(folder).unwrap_or_default() {
+            let cas = [this.trusted(), cas_in(directory)].concat();
+            for list in RevocationList::read(directory).unwrap_or_default() {
                 if !this.lists.contains(&list) && cas.iter().any(|ca| list.is_of(ca)) {
                     this.insert(list);
                 }
@@ -56,8 +57,8 @@ impl<'a> Lists<'a> {
     }
 
     /// Also reads the lists of all directories in the CA's directory.
-    pub(super) fn gather_all(ca: &'a Authority, folder: &Path) -> Result<Self, FolderError> {
-        Self::gather(ca, &subfolders(&ca.folder).chain([folder.to_owned()]).collect::<Vec<_>>())
+    pub(super) fn gather_all(ca: &'a Authority, directory: &Path) -> Result<Self, FolderError> {
+        Self::gather(ca, &subdirectories(&ca.directory).chain([directory.to_owned()]).collect::<Vec<_>>())
     }
 
     /// Revokes certificates, and leaves each CA whose key is here with exactly one list.
@@ -93,14 +94,14 @@ impl<'a> Lists<'a> {
 
     /// Writes `revoked.crl` in the directories of the CA and of the related CAs.
     pub(super) fn save(&self) -> Result<(), FolderError> {
-        self.signers().try_for_each(|signer| write_if_changed(&signer.folder, &self.encode(&[])))
+        self.signers().try_for_each(|signer| write_if_changed(&signer.directory, &self.encode(&[])))
     }
 
     /// Writes `revoked.crl` in a certificate directory that trusts one of the CAs.
-    pub(super) fn copy_to(&self, folder: &Path) -> Result<(), FolderError> {
-        let cas = cas_in(folder);
+    pub(super) fn copy_to(&self, directory: &Path) -> Result<(), FolderError> {
+        let cas = cas_in(directory);
         match self.trusted().iter().any(|ca| cas.contains(ca)) {
-            true => write_if_changed(folder, &self.encode(&cas)),
+            true => write_if_changed(directory, &self.encode(&cas)),
             false => Ok(()),
         }
     }
@@ -159,23 +160,27 @@ fn sign(
         revoked_certs: revoked_certs.collect(),
         key_identifier_method: key_id.unwrap_or(KeyIdMethod::Sha256),
     };
-    let list = params.signed_by(&ca.issuer).map_err(|error| cannot_sign(&ca.folder, &error))?;
+    let list = params.signed_by(&ca.issuer).map_err(|error| cannot_sign(&ca.directory, &error))?;
     Ok(RevocationList::parse(list.der()).expect("rcgen writes valid lists"))
 }
 
-fn write_if_changed(folder: &Path, text: &str) -> Result<(), FolderError> {
-    match fs::read(folder.join(REVOKED_CRL)).unwrap_or_default() == text.as_bytes() || text.is_empty() {
+fn write_if_changed(directory: &Path, text: &str) -> Result<(), FolderError> {
+    match fs::read(directory.join(REVOKED_CRL)).unwrap_or_default() == text.as_bytes() || text.is_empty() {
         true => Ok(()),
-        false => write_files(folder, &[(REVOKED_CRL, text.as_bytes())]),
+        false => write_files(directory, &[(REVOKED_CRL, text.as_bytes())]),
     }
 }
 
-fn cas_in(folder: &Path) -> Vec<Certificate> {
-    PemFile::read(folder, CA_CRT).ok().flatten().and_then(|file| file.certificates().ok()).unwrap_or_default()
+fn cas_in(directory: &Path) -> Vec<Certificate> {
+    PemFile::read(directory, CA_CRT)
+        .ok()
+        .flatten()
+        .and_then(|file| file.certificates().ok())
+        .unwrap_or_default()
 }
 
-fn subfolders(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
-    fs::read_dir(folder)
+fn subdirectories(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(directory)
         .into_iter()
         .flatten()
         .flatten()

@@ -9,26 +9,26 @@ use tempfile::NamedTempFile;
 use crate::files::{CA_KEY, FolderError, TLS_KEY};
 
 /// Writes all files first and renames them afterwards, so a full disk does not separate a key from its certificate.
-pub(super) fn write_files(folder: &Path, files: &[(&str, &[u8])]) -> Result<(), FolderError> {
+pub(super) fn write_files(directory: &Path, files: &[(&str, &[u8])]) -> Result<(), FolderError> {
     let write = || -> io::Result<()> {
-        fs::create_dir_all(folder)?;
-        let staged = files.iter().map(|(name, bytes)| Ok((name, stage(folder, name, bytes)?)));
+        fs::create_dir_all(directory)?;
+        let staged = files.iter().map(|(name, bytes)| Ok((name, stage(directory, name, bytes)?)));
         for (name, file) in staged.collect::<io::Result<Vec<_>>>()? {
-            file.persist(folder.join(name))?;
+            file.persist(directory.join(name))?;
         }
         Ok(())
     };
     write().map_err(|error| {
-        FolderError::new(folder, format!("cannot be written: {error}"), "Choose a writable directory")
+        FolderError::new(directory, format!("cannot be written: {error}"), "Choose a writable directory")
     })
 }
 
-fn stage(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<NamedTempFile> {
-    let mut file = NamedTempFile::new_in(folder)?;
+fn stage(directory: &Path, name: &str, bytes: &[u8]) -> io::Result<NamedTempFile> {
+    let mut file = NamedTempFile::new_in(directory)?;
     file.write_all(bytes)?;
     let mode = if name == TLS_KEY || name == CA_KEY { 0o600 } else { 0o644 };
     #[cfg(unix)]
-    set_access(file.as_file(), &folder.join(name), mode)?;
+    set_access(file.as_file(), &directory.join(name), mode)?;
     file.as_file().sync_all()?;
     Ok(file)
 }

@@ -24,22 +24,22 @@ impl Pki {
     }
 
     /// A folder whose certificate is issued by the first intermediate CA, or else by the root.
-    pub(super) fn folder(&self, name: &str, mut params: CertificateParams, above: &[&Issuer]) -> PathBuf {
-        let (folder, key) = (self.0.path().join(name), KeyPair::generate().unwrap());
+    pub(super) fn directory(&self, name: &str, mut params: CertificateParams, above: &[&Issuer]) -> PathBuf {
+        let (directory, key) = (self.0.path().join(name), KeyPair::generate().unwrap());
         params.distinguished_name.push(DnType::CommonName, name);
         let leaf = params.signed_by(&key, above.first().copied().unwrap_or(&self.1)).unwrap();
         let chain = leaf.pem() + &above.iter().map(|ca| ca.pem()).collect::<String>();
-        fs::create_dir_all(&folder).unwrap();
+        fs::create_dir_all(&directory).unwrap();
         for (name, text) in [(CA_CRT, self.1.pem()), (TLS_CRT, chain), (TLS_KEY, key.serialize_pem())] {
-            fs::write(folder.join(name), text).unwrap();
+            fs::write(directory.join(name), text).unwrap();
         }
-        folder
+        directory
     }
 
-    pub(super) fn list(&self, number: u64, folders: &[&Path]) -> String {
-        let entry = |folder: &&Path| RevokedCertParams {
+    pub(super) fn list(&self, number: u64, directories: &[&Path]) -> String {
+        let entry = |directory: &&Path| RevokedCertParams {
             serial_number: SerialNumber::from_slice(
-                &PemFile::require(folder, TLS_CRT, "").unwrap().certificates().unwrap()[0].serial,
+                &PemFile::require(directory, TLS_CRT, "").unwrap().certificates().unwrap()[0].serial,
             ),
             revocation_time: day(0).into(),
             reason_code: None,
@@ -50,7 +50,7 @@ impl Pki {
             next_update: day(1).into(),
             crl_number: number.into(),
             issuing_distribution_point: None,
-            revoked_certs: folders.iter().map(entry).collect(),
+            revoked_certs: directories.iter().map(entry).collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
         params.signed_by(&self.1).unwrap().pem().unwrap()
@@ -88,14 +88,14 @@ pub(super) fn node_params() -> CertificateParams {
 fn an_expiring_intermediate_is_reported_and_ends_connections() {
     let pki = Pki::new();
     let issuing = pki.intermediate(ca_params("Issuing", -1, 10));
-    let n1 = node(&pki.folder("n1", node_params(), &[&issuing]));
+    let n1 = node(&pki.directory("n1", node_params(), &[&issuing]));
     let [own, root] = n1.certificates().expiries()[..] else { panic!("one for each file") };
     assert!(own.file == TLS_CRT && own.at <= day(10) && root.file == CA_CRT && root.at > day(3_000));
     let warnings = n1.certificates().expiry_warnings(day(0));
     assert!(
         matches!(&warnings[..], [only] if only.starts_with("an intermediate CA in tls.crt expires in 10 days"))
     );
-    let open = connect(&pki.folder("billing", client_params(), &[&issuing]), &n1).unwrap();
+    let open = connect(&pki.directory("billing", client_params(), &[&issuing]), &n1).unwrap();
     assert_fails(open.check(day(11)), "depends on the CA \"Issuing\", which expired at");
 }
 
@@ -104,10 +104,10 @@ fn an_unused_expired_intermediate_causes_no_warning_or_refusal() {
     let pki = Pki::new();
     let [current, former] =
         [(-1, 900), (-9, -1)].map(|(from, until)| pki.intermediate(ca_params("Issuing", from, until)));
-    let folder = pki.folder("n1", node_params(), &[&current, &former]);
-    let n1 = node(&folder);
+    let directory = pki.directory("n1", node_params(), &[&current, &former]);
+    let n1 = node(&directory);
     assert_eq!(n1.certificates().expiry_warnings(day(0)), [""; 0]);
-    assert_eq!(connect(&folder, &n1).unwrap().check(day(1)), Ok(()));
+    assert_eq!(connect(&directory, &n1).unwrap().check(day(1)), Ok(()));
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn the_expiry_warning_comes_in_the_last_quarter_of_the_lifetime() {
         (40, 29, 31, "tls.crt expires in 9 days"),
         (2, 1, 3, "tls.crt has expired"),
     ] {
-        let n1 = node(&pki.folder("n1", valid(0, lifetime, node_params()), &[]));
+        let n1 = node(&pki.directory("n1", valid(0, lifetime, node_params()), &[]));
         assert_eq!(n1.certificates().expiry_warnings(day(quiet)), [""; 0]);
         assert!(n1.certificates().expiry_warnings(day(warned))[0].starts_with(expected), "{lifetime}");
     }
@@ -127,7 +127,7 @@ fn the_expiry_warning_comes_in_the_last_quarter_of_the_lifetime() {
 #[test]
 fn a_refusal_names_the_certificate_and_the_cause_without_debug_text() {
     let pki = Pki::new();
-    let n1 = node(&pki.folder("n1", node_params(), &[]));
+    let n1 = node(&pki.directory("n1", node_params(), &[]));
     let changed = |change: fn(&mut CertificateParams)| {
         let mut params = client_params();
         change(&mut params);
@@ -152,13 +152,13 @@ fn a_refusal_names_the_certificate_and_the_cause_without_debug_text() {
         (for_servers, vec![], "is not valid for this purpose"),
         (critical, vec![], "has a critical extension"),
     ] {
-        let (folder, mut config) = (pki.folder("billing", params, &above), probe_client_config());
-        config.client_auth_cert_resolver = unchecked(&folder, &folder);
+        let (directory, mut config) = (pki.directory("billing", params, &above), probe_client_config());
+        config.client_auth_cert_resolver = unchecked(&directory, &directory);
         let message = connect_with(config, &n1).unwrap_err();
         assert!(message.contains("\"billing\", serial ") && message.contains(expected), "{message}");
     }
-    let (folder, mut config) = (pki.folder("billing", client_params(), &[]), probe_client_config());
-    config.client_auth_cert_resolver = unchecked(&folder, n1.certificates().folder());
+    let (directory, mut config) = (pki.directory("billing", client_params(), &[]), probe_client_config());
+    config.client_auth_cert_resolver = unchecked(&directory, n1.certificates().directory());
     assert_fails(connect_with(config, &n1), "does not match the key");
 }
 
@@ -167,7 +167,7 @@ fn a_client_names_its_own_expired_intermediate_when_the_node_refuses_it() {
     let pki = Pki::new();
     let expired = pki.intermediate(ca_params("Issuing", -9, -1));
     let handshake =
-        Certificates::open(&pki.folder("billing", client_params(), &[&expired])).unwrap().handshake();
+        Certificates::open(&pki.directory("billing", client_params(), &[&expired])).unwrap().handshake();
     let message =
         handshake.explain(&rustls::Error::AlertReceived(rustls::AlertDescription::CertificateExpired));
     assert_fails(Err::<(), _>(message.unwrap()), "it depends on the CA \"Issuing\", which expired at");

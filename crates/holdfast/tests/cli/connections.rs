@@ -81,7 +81,7 @@ async fn forgotten_certificates_are_not_reported_as_a_ca_mismatch() {
     let (cluster, system) = (Pki::new(), Pki::new());
     let fake = Fake::start_tls(&cluster, |_| Reply::Hang).await;
     let mut command = holdfast(&fake.url());
-    command.arg("list").env("SSL_CERT_FILE", system.client_folder().join("ca.crt"));
+    command.arg("list").env("SSL_CERT_FILE", system.client_directory().join("ca.crt"));
     let output = run(command).await;
     let message = stderr(&output);
     assert_eq!(output.status.code(), Some(77), "{message}");

@@ -23,7 +23,7 @@ const COMMANDS: [&str; 9] = [
 async fn run_secured(fake: &Fake, pki: &Pki, line: &str) -> Output {
     let (notes, mut command) = (Notes::new(), holdfast(&fake.url().replace("https://", "")));
     command.args(notes.script(line).split(' '));
-    command.env("HOLDFAST_CERTS", pki.client_folder()).env("HOLDFAST_API_KEY", "hfk_secret");
+    command.env("HOLDFAST_CERTS", pki.client_directory()).env("HOLDFAST_API_KEY", "hfk_secret");
     command.env("HOLDFAST_LOG_LEVEL", "trace");
     let output = run(command).await;
     assert!(!format!("{output:?}").contains("hfk_secret"), "{output:?}");

@@ -9,15 +9,16 @@ const TTL: Duration = Duration::from_secs(3);
 
 #[tokio::test]
 async fn the_group_gets_sigterm_and_sigkill_before_the_lease_ends() {
-    let answers = [Reply::Hang, problem(503, "no_leader"), Reply::HangUp, Reply::Body(502, "<html>".into())];
+    let responses =
+        [Reply::Hang, problem(503, "no_leader"), Reply::HangUp, Reply::Body(502, "<html>".into())];
     let mut tests = tokio::task::JoinSet::new();
-    for answer in answers {
-        tests.spawn(lose(answer));
+    for response in responses {
+        tests.spawn(lose(response));
     }
     tests.join_all().await;
 }
 
-async fn lose(answer: Reply) {
+async fn lose(response: Reply) {
     let notes = Notes::new();
     let fake = agreeing(3_000).await;
     let script = "trap 'echo TERM > @told' TERM; sleep 300 & echo $! > @worker; echo $$ > @pid; while :; do sleep 0.02; done";
@@ -25,7 +26,7 @@ async fn lose(answer: Reply) {
     let (pid, worker) = (notes.pid("pid").await, notes.pid("worker").await);
     fake.until_seen("renew", 1).await;
     let last_good = fake.all().last().unwrap().at;
-    fake.now(move |_| answer.clone());
+    fake.now(move |_| response.clone());
     until_gone(pid).await;
     until_gone(worker).await;
     assert!(last_good.elapsed() < TTL, "gone after {:?}", last_good.elapsed());

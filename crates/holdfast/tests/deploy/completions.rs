@@ -5,15 +5,15 @@ use std::process::Command;
 use crate::tools::{holdfast, is_installed, succeeds};
 
 fn script(shell: &str) -> (tempfile::TempDir, std::path::PathBuf) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("_holdfast");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("_holdfast");
     std::fs::write(&path, succeeds(holdfast().args(["completions", shell]))).unwrap();
-    (folder, path)
+    (directory, path)
 }
 
 #[test]
 fn bash_completes_commands_options_and_values() {
-    let (_folder, path) = script("bash");
+    let (_directory, path) = script("bash");
     let completed = |words: &str| {
         // What bash does when the tab key is pressed behind the last word.
         let line = format!(
@@ -34,7 +34,7 @@ fn bash_completes_commands_options_and_values() {
 #[test]
 fn zsh_and_fish_completions_have_valid_syntax() {
     for shell in ["zsh", "fish"] {
-        let (_folder, path) = script(shell);
+        let (_directory, path) = script(shell);
         if is_installed(shell) {
             assert_eq!(succeeds(Command::new(shell).arg("-n").arg(path)), "", "{shell}");
         }
@@ -43,7 +43,7 @@ fn zsh_and_fish_completions_have_valid_syntax() {
 
 #[test]
 fn fish_completes_a_command() {
-    let (_folder, path) = script("fish");
+    let (_directory, path) = script("fish");
     if is_installed("fish") {
         let line = format!("source '{}'; complete --do-complete 'holdfast cluster st'", path.display());
         let said = succeeds(Command::new("fish").args(["--no-config", "-c", &line]));

@@ -6,11 +6,11 @@ use std::process::Command;
 use crate::tools::{holdfast, is_installed, succeeds};
 
 fn pages() -> (tempfile::TempDir, BTreeSet<String>) {
-    let folder = tempfile::tempdir().unwrap();
-    succeeds(holdfast().arg("man").arg(folder.path()));
-    let names = std::fs::read_dir(folder.path()).unwrap();
+    let directory = tempfile::tempdir().unwrap();
+    succeeds(holdfast().arg("man").arg(directory.path()));
+    let names = std::fs::read_dir(directory.path()).unwrap();
     let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-    (folder, names)
+    (directory, names)
 }
 
 /// The commands that a help text lists, under one heading or several.
@@ -36,8 +36,8 @@ fn the_man_pages_match_the_list_of_commands() {
 
 #[test]
 fn the_man_pages_pass_groff_and_mandoc_checks() {
-    let (folder, names) = pages();
-    let paths = || names.iter().map(|name| folder.path().join(name));
+    let (directory, names) = pages();
+    let paths = || names.iter().map(|name| directory.path().join(name));
     if is_installed("groff") {
         for path in paths() {
             let said = succeeds(Command::new("groff").args(["-k", "-man", "-ww", "-z"]).arg(&path));
@@ -51,8 +51,8 @@ fn the_man_pages_pass_groff_and_mandoc_checks() {
 
 #[test]
 fn the_serve_man_page_lists_options_with_their_variables() {
-    let (folder, _) = pages();
-    let page = std::fs::read_to_string(folder.path().join("holdfast-serve.1")).unwrap();
+    let (directory, _) = pages();
+    let page = std::fs::read_to_string(directory.path().join("holdfast-serve.1")).unwrap();
     for word in ["data\\-dir", "HOLDFAST_DATA_DIR", ":7101"] {
         assert!(page.contains(word), "{word}");
     }

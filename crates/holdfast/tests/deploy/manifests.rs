@@ -19,10 +19,10 @@ const OF_COMPOSE: [&str; 8] = [
 /// The deployment files that run or configure `holdfast`.
 fn files() -> Vec<String> {
     let mut files = vec!["docker-compose.yml".into(), "Dockerfile".into()];
-    for folder in ["deploy/kubernetes", "deploy/systemd"] {
-        let entries = std::fs::read_dir(repository(folder)).unwrap();
+    for directory in ["deploy/kubernetes", "deploy/systemd"] {
+        let entries = std::fs::read_dir(repository(directory)).unwrap();
         files.extend(
-            entries.map(|entry| format!("{folder}/{}", entry.unwrap().file_name().to_str().unwrap())),
+            entries.map(|entry| format!("{directory}/{}", entry.unwrap().file_name().to_str().unwrap())),
         );
     }
     files

@@ -17,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 struct NotifyingNode {
     process: Child,
     hears: UnixDatagram,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl NotifyingNode {
@@ -31,24 +31,24 @@ impl NotifyingNode {
         is_abstract: bool,
         more: &[&str],
     ) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let (hears, name) = if is_abstract {
-            let name = format!("holdfast-test-{}", folder.path().file_name().unwrap().to_str().unwrap());
+            let name = format!("holdfast-test-{}", directory.path().file_name().unwrap().to_str().unwrap());
             let address = SocketAddr::from_abstract_name(&name).unwrap();
             (UnixDatagram::bind_addr(&address).unwrap(), format!("@{name}"))
         } else {
-            let path = folder.path().join("notify");
+            let path = directory.path().join("notify");
             (UnixDatagram::bind(&path).unwrap(), path.to_str().unwrap().into())
         };
         hears.set_read_timeout(Some(PATIENCE)).unwrap();
         command.args(["serve", "--node-id", "1", "--listen", "127.0.0.1:0", "--peer-listen", "127.0.0.1:0"]);
-        command.arg("--data-dir").arg(folder.path().join("data")).args(more);
+        command.arg("--data-dir").arg(directory.path().join("data")).args(more);
         command.env("NOTIFY_SOCKET", name).env_remove("WATCHDOG_PID").env_remove("WATCHDOG_USEC");
         if let Some(span) = watchdog {
             command.env("WATCHDOG_USEC", span.as_micros().to_string());
         }
         let process = command.stdin(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
-        Self { process, hears, _folder: folder }
+        Self { process, hears, _directory: directory }
     }
 
     /// The next notification.
@@ -96,9 +96,9 @@ impl Drop for NotifyingNode {
 fn livez(addr: &str) -> String {
     let mut stream = TcpStream::connect(addr).unwrap();
     stream.write_all(b"GET /livez HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 #[test]
@@ -169,12 +169,12 @@ fn a_hung_backup_directory_blocks_no_client_watchdog_or_shutdown() {
         std::fs::write(place.path().join("disk.c"), HUNG_DISK).unwrap();
         let compile = ["-shared", "-fPIC", call, "-o", "disk.so", "disk.c", "-ldl"];
         assert!(Command::new("cc").args(compile).current_dir(&place).status().unwrap().success());
-        let (mut command, folder) = (holdfast(), place.path().join("hung"));
+        let (mut command, directory) = (holdfast(), place.path().join("hung"));
         command.env("LD_PRELOAD", place.path().join("disk.so"));
-        let backups = ["--backup-every", "1s", "--backup-dir", folder.to_str().unwrap()];
+        let backups = ["--backup-every", "1s", "--backup-dir", directory.to_str().unwrap()];
         let mut node = NotifyingNode::start_with(command, Some(Duration::from_millis(300)), false, &backups);
         let addr = node.url();
-        node.until(|_| folder.exists());
+        node.until(|_| directory.exists());
         for _ in 0..3 {
             node.until(|message| message == "WATCHDOG=1");
         }

@@ -12,13 +12,13 @@ const EXPOSURE_MAX: f64 = 1.5;
 
 /// A copy of the unit in its own directory, pointing to the binary under test.
 fn installed() -> (tempfile::TempDir, std::path::PathBuf) {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("holdfast.service");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("holdfast.service");
     let unit = text(UNIT);
     let here = unit.replace("/usr/bin/holdfast", env!("CARGO_BIN_EXE_holdfast"));
     assert_ne!(unit, here);
     std::fs::write(&path, here).unwrap();
-    (folder, path)
+    (directory, path)
 }
 
 #[test]
@@ -26,7 +26,7 @@ fn the_unit_passes_systemd_verify_and_the_exposure_limit() {
     if !is_installed("systemd-analyze") {
         return;
     }
-    let (_folder, path) = installed();
+    let (_directory, path) = installed();
     let said =
         said(&Command::new("systemd-analyze").args(["verify", "--man=no"]).arg(&path).output().unwrap());
     assert_eq!(said, "");

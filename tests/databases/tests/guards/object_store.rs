@@ -19,7 +19,7 @@ pub(crate) struct ObjectStore {
 
 #[derive(Default)]
 struct Shared {
-    s3_rights: Option<S3Rights>,
+    s3_permissions: Option<S3Permissions>,
     objects: Mutex<Objects>,
     /// The channels on which the next PUT signals its arrival and waits to continue.
     gate: Mutex<Option<(Sender<()>, Receiver<()>)>>,
@@ -27,7 +27,7 @@ struct Shared {
 
 /// The caller's permissions when the store emulates S3. They never include `s3:ListBucket`.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum S3Rights {
+pub(crate) enum S3Permissions {
     GetAndPut,
     PutOnly,
 }
@@ -56,8 +56,8 @@ impl ObjectStore {
         Self::with(Shared::default())
     }
 
-    pub(crate) fn like_s3(rights: S3Rights) -> Self {
-        Self::with(Shared { s3_rights: Some(rights), ..Shared::default() })
+    pub(crate) fn like_s3(permissions: S3Permissions) -> Self {
+        Self::with(Shared { s3_permissions: Some(permissions), ..Shared::default() })
     }
 
     fn with(shared: Shared) -> Self {
@@ -103,12 +103,12 @@ fn serve(mut connection: &TcpStream, shared: &Shared) {
         arrives.send(()).unwrap();
         let _ = goes_on.recv(); // Comes back with an error once the gate is dropped.
     }
-    let (status, body) = match shared.s3_rights {
+    let (status, body) = match shared.s3_permissions {
         Some(_) if !has_signed_hash(&request) => (400, Vec::new()),
-        Some(S3Rights::PutOnly) if request.method == "GET" => (403, Vec::new()),
-        rights => match answer(&request, &mut shared.objects.lock().unwrap()) {
-            (404, _) if rights.is_some() => (403, Vec::new()),
-            answer => answer,
+        Some(S3Permissions::PutOnly) if request.method == "GET" => (403, Vec::new()),
+        permissions => match respond(&request, &mut shared.objects.lock().unwrap()) {
+            (404, _) if permissions.is_some() => (403, Vec::new()),
+            response => response,
         },
     };
     let (etag, length) = (etag(&body), body.len());
@@ -118,7 +118,7 @@ fn serve(mut connection: &TcpStream, shared: &Shared) {
     connection.write_all(&[head.as_bytes(), &body].concat()).unwrap();
 }
 
-fn answer(request: &Request, objects: &mut Objects) -> (u16, Vec<u8>) {
+fn respond(request: &Request, objects: &mut Objects) -> (u16, Vec<u8>) {
     let found = objects.get(&request.path);
     match request.method.as_str() {
         "GET" => found.map_or((404, Vec::new()), |body| (200, body.clone())),

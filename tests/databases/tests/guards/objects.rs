@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::object_store::{ObjectStore, S3Rights};
+use crate::object_store::{ObjectStore, S3Permissions};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../guards/object-write");
 const CURLRC: &str = "aws-sigv4 = \"aws:amz:eu-west-1:s3\"\nuser = \"test:test\"\n";
@@ -16,20 +16,20 @@ const STALE: Option<i32> = Some(76);
 
 /// Starts a write of one holder.
 fn start(store: &ObjectStore, fence: &str, content: &str) -> Writer {
-    let folder = TempDir::new().unwrap();
-    let file = folder.path().join("content");
+    let directory = TempDir::new().unwrap();
+    let file = directory.path().join("content");
     fs::write(&file, content).unwrap();
-    fs::write(folder.path().join(".curlrc"), CURLRC).unwrap();
+    fs::write(directory.path().join(".curlrc"), CURLRC).unwrap();
     let mut command = Command::new(SCRIPT);
     command.arg(store.url("report")).arg(fence).arg(file).stdin(Stdio::null());
-    command.env("no_proxy", "*").env("CURL_HOME", folder.path());
-    Writer { script: command.spawn().unwrap(), _folder: folder }
+    command.env("no_proxy", "*").env("CURL_HOME", directory.path());
+    Writer { script: command.spawn().unwrap(), _directory: directory }
 }
 
 /// The running script and its input files.
 struct Writer {
     script: Child,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Writer {
@@ -135,7 +135,7 @@ fn an_invalid_fence_writes_no_object() {
 
 #[test]
 fn s3_without_list_bucket_accepts_the_first_write_and_rejects_a_stale_write() {
-    let store = ObjectStore::like_s3(S3Rights::GetAndPut);
+    let store = ObjectStore::like_s3(S3Permissions::GetAndPut);
     let gate = store.hold_the_next_put();
     let late = start(&store, "2", "late");
     gate.wait_for_the_put();
@@ -148,7 +148,7 @@ fn s3_without_list_bucket_accepts_the_first_write_and_rejects_a_stale_write() {
 
 #[test]
 fn an_object_that_may_not_be_read_is_not_overwritten() {
-    let store = ObjectStore::like_s3(S3Rights::PutOnly);
+    let store = ObjectStore::like_s3(S3Permissions::PutOnly);
     store.put("report", "fence: 8\nnew");
     assert_eq!(write(&store, 7, "late"), FAILED);
     assert_eq!(content(&store), "fence: 8\nnew");

@@ -14,8 +14,8 @@ fn sqlite_passes_the_guard_tests() {
     for journal in ["delete", "wal"] {
         for (name, promise) in promises::ALL {
             println!("journal_mode = {journal}: {name}");
-            let folder = tempfile::tempdir().unwrap();
-            promise(&Sqlite::make(&folder.path().join("store.db"), journal));
+            let directory = tempfile::tempdir().unwrap();
+            promise(&Sqlite::make(&directory.path().join("store.db"), journal));
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Acquire and renew in the model.
 
 use holdfast_core::{
-    Acquire, Answer, AttemptKey, Cause, EventKind, Fence, HoldOptions, HolderSummary, LockName, Outcome,
-    QuotaKind, Rejection, SessionId, Share, Ttl,
+    Acquire, AttemptKey, Cause, CommandOutput, EventKind, Fence, HoldOptions, HolderSummary, LockName,
+    Outcome, QuotaKind, Rejection, SessionId, Share, Ttl,
 };
 
 use super::{Attempt, Model, ORIGINS_MAX, State, rejection_for};
@@ -57,7 +57,7 @@ impl Model {
             self.node_heartbeat(new.origin.node, new.origin.boot);
             self.grant_next(&new.lock);
         }
-        self.answer(new)
+        self.outcome_of(new)
     }
 
     fn acquire_new(
@@ -100,20 +100,20 @@ impl Model {
             self.emit(at, EventKind::Queued);
             self.node_heartbeat(new.origin.node, new.origin.boot);
         }
-        self.answer(new)
+        self.outcome_of(new)
     }
 
     /// The answer for a live attempt.
-    fn answer(&mut self, new: &Acquire) -> Outcome {
+    fn outcome_of(&mut self, new: &Acquire) -> Outcome {
         let at = self.find_live(&new.key).ok_or_else(|| self.quota_rejection(&new.key))?;
         if self.attempts[at].holds() {
             // A grant of several locks is abandoned only as a whole, so a call for one of them makes it final.
             let is_only_call = self.attempts[at].origins == [new.origin] && self.attempts[at].many.is_none();
-            let answer = self.renew_at(at, None);
+            let output = self.renew_at(at, None);
             if is_only_call {
                 self.attempts[at].origins.push(new.origin);
             }
-            return Ok(answer);
+            return Ok(output);
         }
         if new.wait.ms() == 0 {
             self.end(at, Cause::WaitTimeout);
@@ -121,7 +121,7 @@ impl Model {
             return Err(if is_held { self.held(&new.lock) } else { Rejection::NotHolder });
         }
         let number = self.attempts[at].number;
-        Ok(Answer::Queued {
+        Ok(CommandOutput::Queued {
             place: 1 + self.waiters(&new.lock).filter(|(_, w)| w.number < number).count() as u64,
         })
     }
@@ -138,16 +138,16 @@ impl Model {
         }
     }
 
-    pub(crate) fn renew_at(&mut self, at: usize, ttl: Option<Ttl>) -> Answer {
+    pub(crate) fn renew_at(&mut self, at: usize, ttl: Option<Ttl>) -> CommandOutput {
         let attempt = &mut self.attempts[at];
         let State::Holds(hold) = &mut attempt.state else { panic!("only a hold is renewed") };
         if attempt.session.is_none() {
             hold.ttl = ttl.unwrap_or(hold.ttl);
             hold.deadline = attempt.options.cap(hold.granted_at, self.now + hold.ttl.ms());
         }
-        let answer = Answer::Granted(attempt.grant(self.now));
+        let output = CommandOutput::Granted(attempt.grant(self.now));
         self.mark_claimed(at);
-        answer
+        output
     }
 
     /// Any command about a hold proves that the client knows of the attempt's whole grant.

@@ -1,11 +1,11 @@
 //! The rules of version 2 in the model. Usage is counted from scratch each time.
 
 use holdfast_core::{
-    AccessPolicy, AccessText, Answer, AttemptKey, Caller, Cause, Op, Outcome, Owner, QuotaKind, Rejection,
-    Usage,
+    AccessPolicy, AccessText, AttemptKey, Caller, Cause, CommandOutput, Op, Outcome, Owner, QuotaKind,
+    Rejection, Usage,
 };
 
-use crate::rules::keys::{bytes_of, takes_of};
+use crate::rules::keys::{bytes_of, redis_locks_of};
 use crate::rules::{Model, State};
 
 impl Model {
@@ -16,7 +16,7 @@ impl Model {
         } else if current != replaces + 1 || self.access.text != *text {
             return Err(Rejection::RevisionConflict { current });
         }
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     pub(crate) fn run_as(&mut self, caller: &Caller, op: &Op) -> Outcome {
@@ -40,8 +40,8 @@ impl Model {
         let attempts = self.attempts.iter().filter(|attempt| attempt.asked.owner.caller() == Some(caller));
         let sessions = self.sessions.iter().filter(|session| session.owner.caller() == Some(caller));
         Usage {
-            holds: (attempts.clone().filter(|attempt| attempt.holds()).count() + takes_of(&self.keys, caller))
-                as u64,
+            holds: (attempts.clone().filter(|attempt| attempt.holds()).count()
+                + redis_locks_of(&self.keys, caller)) as u64,
             waits: attempts.filter(|attempt| matches!(attempt.state, State::Waits { .. })).count() as u64,
             sessions: sessions.filter(|session| session.lives()).count() as u64,
             key_bytes: bytes_of(&self.keys, Some(caller)),

@@ -1,8 +1,8 @@
 //! Proclamations and hand-overs in the model.
 
 use holdfast_core::{
-    Answer, AttemptKey, Cause, EventKind, Fence, LockName, Metadata, Outcome, Owner, QuotaKind, Rejection,
-    Share,
+    AttemptKey, Cause, CommandOutput, EventKind, Fence, LockName, Metadata, Outcome, Owner, QuotaKind,
+    Rejection, Share,
 };
 
 use super::{Attempt, Model, State};
@@ -22,7 +22,7 @@ impl Model {
             let fence = Fence(hold.fence);
             self.emit(at, EventKind::Changed { fence, metadata: metadata.clone() });
         }
-        Ok(Answer::Granted(self.attempts[at].grant(self.now)))
+        Ok(CommandOutput::Granted(self.attempts[at].grant(self.now)))
     }
 
     pub(super) fn hand_over_to(&mut self, lock: &LockName, key: &AttemptKey, to: &Owner) -> Outcome {
@@ -30,7 +30,7 @@ impl Model {
         let Some(at) = self.find(key).filter(is_held) else {
             return match self.find(key).map(|at| &self.attempts[at].state) {
                 Some(State::Ended { successor: Some(known), fence, .. }) if known == to => {
-                    Ok(Answer::Released { fence: *fence })
+                    Ok(CommandOutput::Released { fence: *fence })
                 }
                 _ => self.renew(key, None),
             };
@@ -53,6 +53,6 @@ impl Model {
         *successor = Some(to.clone());
         let fence = *fence;
         self.grant_waiter(self.find_live(&next).unwrap(), true);
-        Ok(Answer::Released { fence })
+        Ok(CommandOutput::Released { fence })
     }
 }

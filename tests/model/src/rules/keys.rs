@@ -21,13 +21,13 @@ pub(crate) struct StoredKey {
     pub(crate) version: u64,
     /// The TTL, and when it was set.
     lease: Option<(u64, u64)>,
-    pub(crate) take: Option<Take>,
+    pub(crate) redis_lock: Option<RedisLock>,
     /// The caller who was the last to create or enlarge it.
     caller: Option<String>,
 }
 
 #[derive(Clone)]
-pub(crate) struct Take {
+pub(crate) struct RedisLock {
     pub(crate) fence: Fence,
     pub(crate) author: Author,
     pub(crate) granted_at: u64,
@@ -47,7 +47,7 @@ impl StoredKey {
     }
 
     fn fence(&self) -> Option<Fence> {
-        self.take.as_ref().map(|take| take.fence)
+        self.redis_lock.as_ref().map(|redis_lock| redis_lock.fence)
     }
 
     pub(crate) fn ttl(&self) -> Ttl {
@@ -61,7 +61,7 @@ impl StoredKey {
     }
 
     pub(crate) fn summary(&self, now: u64) -> HolderSummary {
-        let owner = self.take.as_ref().map(|take| take.author.owner.clone());
+        let owner = self.redis_lock.as_ref().map(|redis_lock| redis_lock.author.owner.clone());
         HolderSummary {
             owner: owner.unwrap_or_else(|| Owner::new("a Redis key").unwrap()),
             fence: self.fence().unwrap_or(Fence(0)),
@@ -70,9 +70,9 @@ impl StoredKey {
     }
 }
 
-pub(super) fn takes_of(keys: &BTreeMap<Key, StoredKey>, caller: &str) -> usize {
-    let takes = keys.values().filter_map(|stored| stored.take.as_ref());
-    takes.filter(|take| take.author.owner.caller() == Some(caller)).count()
+pub(super) fn redis_locks_of(keys: &BTreeMap<Key, StoredKey>, caller: &str) -> usize {
+    let redis_locks = keys.values().filter_map(|stored| stored.redis_lock.as_ref());
+    redis_locks.filter(|redis_lock| redis_lock.author.owner.caller() == Some(caller)).count()
 }
 
 /// The bytes of one caller's keys, or of all.
@@ -132,30 +132,36 @@ impl Model {
             return None;
         }
         let value = Plain::changed(source.as_ref().map(|source| &source.value), change)?;
-        let mut take = source.as_ref().and_then(|source| source.take.clone());
+        let mut redis_lock = source.as_ref().and_then(|source| source.redis_lock.clone());
         let is_blind =
             matches!(change, Change::Set(..) | Change::Delete | Change::CopyOf(_)) && !step.has_looked;
-        let former_take = former.as_ref().and_then(|former| former.take.as_ref());
-        let is_foreign = former_take.is_some_and(|take| take.author.connection != author.connection);
+        let former_redis_lock = former.as_ref().and_then(|former| former.redis_lock.as_ref());
+        let is_foreign =
+            former_redis_lock.is_some_and(|redis_lock| redis_lock.author.connection != author.connection);
         let cause = if is_blind && is_foreign { Cause::Deleted } else { Cause::Released };
         if value.items.is_empty() {
             staged.writes.push((key.clone(), None, cause));
             return Some(());
         }
-        let is_take = match &former {
-            _ if matches!(change, Change::CopyOf(_)) => take.is_some(),
-            Some(former) => take.is_some() && matches!(change, Change::Set(..)) && former.value != value,
+        let is_redis_lock = match &former {
+            _ if matches!(change, Change::CopyOf(_)) => redis_lock.is_some(),
+            Some(former) => {
+                redis_lock.is_some() && matches!(change, Change::Set(..)) && former.value != value
+            }
             None => step.has_looked && value.kind != Kind::List,
         };
         if matches!(change, Change::SetCounter(_)) {
-            take = None;
-        } else if is_take {
+            redis_lock = None;
+        } else if is_redis_lock {
             if !self.prefixes.prefixes.owns(key.name()) {
                 return None;
             }
             staged.last_fence += 1;
-            take =
-                Some(Take { fence: Fence(staged.last_fence), author: author.clone(), granted_at: self.now });
+            redis_lock = Some(RedisLock {
+                fence: Fence(staged.last_fence),
+                author: author.clone(),
+                granted_at: self.now,
+            });
         }
         let lease = match expiry_of(change) {
             Expiry::Never => None,
@@ -167,7 +173,7 @@ impl Model {
         } else {
             source.and_then(|source| source.caller)
         };
-        let stored = StoredKey { value, version: self.transactions.revision, lease, take, caller };
+        let stored = StoredKey { value, version: self.transactions.revision, lease, redis_lock, caller };
         staged.keys.insert(key.clone(), stored.clone());
         staged.writes.push((key.clone(), Some(stored), cause));
         Some(())
@@ -183,11 +189,11 @@ impl Model {
             if fence == former.as_ref().and_then(StoredKey::fence) {
                 continue;
             }
-            self.end_take(key, former, *cause);
+            self.end_redis_lock(key, former, *cause);
             // If a later step changes the TTL of the same Redis lock, the event reports that TTL.
             let last = staged.keys.get(key).filter(|last| last.fence() == fence);
             if let Some(stored) = last.or(stored.as_ref()) {
-                self.begin_take(key, stored);
+                self.begin_redis_lock(key, stored);
             }
         }
         let mut written: Vec<_> = staged.writes.iter().map(|(key, ..)| key).collect();
@@ -206,7 +212,7 @@ impl Model {
         true
     }
 
-    pub(super) fn force_take(&mut self, lock: &LockName, fence: Fence, by: &Intervention) -> bool {
+    pub(super) fn force_redis_lock(&mut self, lock: &LockName, fence: Fence, by: &Intervention) -> bool {
         let found = self
             .keys
             .iter()
@@ -221,14 +227,14 @@ impl Model {
     pub(super) fn remove_key(&mut self, key: &Key, cause: Cause) {
         self.transactions.revision += 1;
         let former = self.keys.remove(key);
-        self.end_take(key, former, cause);
+        self.end_redis_lock(key, former, cause);
         self.grant_next(&key.display_name());
     }
 
-    fn begin_take(&mut self, key: &Key, stored: &StoredKey) {
-        let Some(take) = &stored.take else { return };
+    fn begin_redis_lock(&mut self, key: &Key, stored: &StoredKey) {
+        let Some(redis_lock) = &stored.redis_lock else { return };
         let what = EventKind::Acquired {
-            fence: take.fence,
+            fence: redis_lock.fence,
             ttl: stored.ttl(),
             expires_in_ms: stored.summary(self.now).expires_in_ms,
             metadata: stored.metadata(),
@@ -236,23 +242,27 @@ impl Model {
             max_left_ms: None,
             waited_ms: None,
         };
-        self.emit_of_take(key, take, what);
+        self.emit_of_redis_lock(key, redis_lock, what);
     }
 
-    fn end_take(&mut self, key: &Key, former: Option<StoredKey>, cause: Cause) {
-        let Some(take) = former.and_then(|former| former.take) else { return };
-        let held_ms = self.now - take.granted_at;
-        self.emit_of_take(key, &take, EventKind::Ended { fence: take.fence, cause, held_ms });
+    fn end_redis_lock(&mut self, key: &Key, former: Option<StoredKey>, cause: Cause) {
+        let Some(redis_lock) = former.and_then(|former| former.redis_lock) else { return };
+        let held_ms = self.now - redis_lock.granted_at;
+        self.emit_of_redis_lock(
+            key,
+            &redis_lock,
+            EventKind::Ended { fence: redis_lock.fence, cause, held_ms },
+        );
     }
 
-    fn emit_of_take(&mut self, key: &Key, take: &Take, what: EventKind) {
+    fn emit_of_redis_lock(&mut self, key: &Key, redis_lock: &RedisLock, what: EventKind) {
         self.seq += 1;
         self.record(Event {
             seq: self.seq,
             at: ClusterTime(self.now),
             lock: key.display_name(),
-            owner: take.author.owner.clone(),
-            key: AttemptKey::of_take(take.fence),
+            owner: redis_lock.author.owner.clone(),
+            key: AttemptKey::of_redis_lock(redis_lock.fence),
             origin: None,
             share: Share::Exclusive,
             what,

@@ -1,8 +1,8 @@
 //! Multi-lock attempts in the model, represented as one attempt per lock plus shared state.
 
 use holdfast_core::{
-    Acquire, AcquireMany, Answer, AttemptKey, Cause, EventKind, Fence, Item, LockName, ManyGrant, Metadata,
-    Outcome, Place, QuotaKind, Rejection, Ttl,
+    Acquire, AcquireMany, AttemptKey, AttemptRef, Cause, CommandOutput, EventKind, Fence, Item, LockName,
+    ManyGrant, Metadata, Outcome, QuotaKind, Rejection, Ttl,
 };
 
 use crate::rules::cycles::Party;
@@ -112,7 +112,7 @@ impl Model {
         if busy.is_some() {
             self.node_heartbeat(new.origin.node, new.origin.boot);
         }
-        self.answer_many(new)
+        self.many_outcome(new)
     }
 
     fn repeat_queued_many(&mut self, new: &AcquireMany, known: &[usize]) -> Outcome {
@@ -141,7 +141,7 @@ impl Model {
         let lock = self.attempts[known[0]].asked.lock.clone();
         self.node_heartbeat(new.origin.node, new.origin.boot);
         self.grant_next(&lock);
-        self.answer_many(new)
+        self.many_outcome(new)
     }
 
     fn repeat_held_many(&mut self, new: &AcquireMany, known: &[usize]) -> Outcome {
@@ -163,7 +163,7 @@ impl Model {
         if !self.are_in_order(new, known) {
             return Err(Rejection::TokenConflict);
         }
-        self.answer_many(new)
+        self.many_outcome(new)
     }
 
     fn are_in_order(&self, new: &AcquireMany, known: &[usize]) -> bool {
@@ -172,7 +172,7 @@ impl Model {
     }
 
     /// The answer for a live attempt.
-    fn answer_many(&mut self, new: &AcquireMany) -> Outcome {
+    fn many_outcome(&mut self, new: &AcquireMany) -> Outcome {
         let parts = self.live_parts(&new.key);
         let first = *parts.first().ok_or_else(|| self.quota_rejection(&new.items.first().place.key))?;
         if self.attempts[first].holds() {
@@ -197,17 +197,17 @@ impl Model {
             let Attempt { asked, number, .. } = &self.attempts[*part];
             self.waiters(&asked.lock).filter(|(_, other)| other.number < *number).count() as u64
         };
-        Ok(Answer::Queued { place: 1 + parts.iter().map(ahead).max().unwrap() })
+        Ok(CommandOutput::Queued { place: 1 + parts.iter().map(ahead).max().unwrap() })
     }
 
-    fn granted_many(&self, places: &[Place]) -> Answer {
+    fn granted_many(&self, places: &[AttemptRef]) -> CommandOutput {
         let holds = places.iter().map(|place| {
             let State::Holds(hold) = &self.attempts[self.find_live(&place.key).unwrap()].state else {
                 panic!("it is held")
             };
             (place.lock.clone(), hold)
         });
-        Answer::GrantedMany(ManyGrant {
+        CommandOutput::GrantedMany(ManyGrant {
             fences: holds.clone().map(|(lock, hold)| (lock, Fence(hold.fence))).collect(),
             slots: holds
                 .clone()
@@ -223,8 +223,8 @@ impl Model {
     fn target_places(
         &self,
         many: &AttemptKey,
-        named: Option<Vec<Place>>,
-    ) -> Result<Vec<Place>, Option<(Cause, Option<Fence>)>> {
+        named: Option<Vec<AttemptRef>>,
+    ) -> Result<Vec<AttemptRef>, Option<(Cause, Option<Fence>)>> {
         if let Some(places) = named {
             return Ok(places);
         }
@@ -236,7 +236,7 @@ impl Model {
         }
         let place = |part: &usize| {
             let Acquire { lock, key, .. } = self.attempts[*part].asked.clone();
-            Place { lock, key }
+            AttemptRef { lock, key }
         };
         Ok(parts.iter().map(place).collect())
     }
@@ -244,7 +244,7 @@ impl Model {
     pub(crate) fn renew_many(
         &mut self,
         many: &AttemptKey,
-        named: Option<Vec<Place>>,
+        named: Option<Vec<AttemptRef>>,
         ttl: Option<Ttl>,
     ) -> Outcome {
         let ended = |cause, fence: Option<Fence>| match fence {
@@ -273,12 +273,12 @@ impl Model {
         Ok(self.granted_many(&places))
     }
 
-    pub(crate) fn release_many(&mut self, many: &AttemptKey, named: Option<Vec<Place>>) -> Outcome {
+    pub(crate) fn release_many(&mut self, many: &AttemptKey, named: Option<Vec<AttemptRef>>) -> Outcome {
         let places = match self.target_places(many, named) {
             Ok(places) => places,
             Err(Some((cause, fence))) if rejection_for(cause, fence) == Rejection::LeaseReleased => {
                 self.forbid_restart(many);
-                return Ok(Answer::ReleasedMany { fences: Vec::new() });
+                return Ok(CommandOutput::ReleasedMany { fences: Vec::new() });
             }
             Err(end) => {
                 return Err(end.map_or(Rejection::NotHolder, |(cause, fence)| rejection_for(cause, fence)));
@@ -312,12 +312,12 @@ impl Model {
             }
             fences.push((place.lock, fence));
         }
-        Ok(Answer::ReleasedMany { fences })
+        Ok(CommandOutput::ReleasedMany { fences })
     }
 }
 
 /// The single-lock request for one part of a multi-lock attempt.
-fn single(new: &AcquireMany, place: &Place) -> Acquire {
+fn single(new: &AcquireMany, place: &AttemptRef) -> Acquire {
     Acquire {
         lock: place.lock.clone(),
         key: place.key,

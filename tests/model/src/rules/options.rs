@@ -1,6 +1,6 @@
 //! Hold options in the model: delays, minimum and maximum holds, and completed runs.
 
-use holdfast_core::{Answer, Cause, Fence, HoldOptions, LockName, Outcome, Owner, Rejection};
+use holdfast_core::{Cause, CommandOutput, Fence, HoldOptions, LockName, Outcome, Owner, Rejection};
 
 use crate::rules::{Attempt, Model, State};
 
@@ -79,7 +79,7 @@ impl Model {
     }
 
     /// Releases a hold, which may have been released before.
-    pub(crate) fn release_hold(&mut self, at: usize, done: bool) -> Answer {
+    pub(crate) fn release_hold(&mut self, at: usize, done: bool) -> CommandOutput {
         let Attempt { asked, options, .. } = self.attempts[at].clone();
         let State::Holds(hold) = self.attempts[at].state.clone() else { panic!("it holds") };
         let least = hold.granted_at + options.min_hold_ms();
@@ -100,13 +100,18 @@ impl Model {
         self.released(&asked.lock, Some(Fence(hold.fence)), least.saturating_sub(self.now))
     }
 
-    pub(crate) fn released(&self, lock: &LockName, fence: Option<Fence>, effective_in_ms: u64) -> Answer {
+    pub(crate) fn released(
+        &self,
+        lock: &LockName,
+        fence: Option<Fence>,
+        effective_in_ms: u64,
+    ) -> CommandOutput {
         let is_done = self.done_of(lock).is_some_and(|done| Some(Fence(done.fence)) == fence);
         match fence {
             Some(fence) if is_done || effective_in_ms > 0 => {
-                Answer::ReleasedWithOptions { fence, effective_in_ms, is_done }
+                CommandOutput::ReleasedWithOptions { fence, effective_in_ms, is_done }
             }
-            _ => Answer::Released { fence },
+            _ => CommandOutput::Released { fence },
         }
     }
 
@@ -142,7 +147,7 @@ impl Model {
     pub(crate) fn check_not_releasing(&self, key: &holdfast_core::AttemptKey) -> Outcome {
         match self.find(key).is_some_and(|at| self.attempts[at].is_releasing()) {
             true => Err(Rejection::LeaseReleased),
-            false => Ok(Answer::Done),
+            false => Ok(CommandOutput::Done),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Owned prefixes in the model.
 
-use holdfast_core::{Answer, Cause, Fence, LockName, Outcome, OwnedPrefixes, Prefixes, Rejection};
+use holdfast_core::{Cause, CommandOutput, Fence, LockName, Outcome, OwnedPrefixes, Prefixes, Rejection};
 
 use crate::rules::{Model, State};
 
@@ -24,7 +24,7 @@ impl Model {
             others.append(&mut locks);
         }
         self.grant_in_turn([foreign, others].concat());
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     pub(crate) fn check_owned(&self, lock: &LockName) -> Result<(), Rejection> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_core::{
-    Answer, Cause, EventKind, Fence, LockName, NodeId, Outcome, QuotaKind, Rejection, Share, Slots,
+    Cause, CommandOutput, EventKind, Fence, LockName, NodeId, Outcome, QuotaKind, Rejection, Share, Slots,
 };
 
 use super::{Attempt, Hold, Model, Node, PRESENT_MS, State};
@@ -149,7 +149,7 @@ impl Model {
             locks.extend(self.finish(at, Cause::LimitChanged));
         }
         self.grant_in_turn(locks);
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     pub(crate) fn node_heartbeat(&mut self, id: NodeId, boot: u32) {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_core::{
-    Answer, AttemptKey, Cause, Event, EventKind, Fence, LockName, Op, Origin, Outcome, Rejection,
+    AttemptKey, Cause, CommandOutput, Event, EventKind, Fence, LockName, Op, Origin, Outcome, Rejection,
 };
 
 use super::{Model, State, TOMBSTONE_TTL_MS, rejection_for};
@@ -24,7 +24,7 @@ impl Model {
             },
             Some((at, _)) => {
                 self.end(at, Cause::Released);
-                Ok(Answer::Released { fence: None })
+                Ok(CommandOutput::Released { fence: None })
             }
             None => Err(Rejection::NotHolder),
         }
@@ -89,7 +89,7 @@ impl Model {
         }
         self.grant_in_turn(locks);
         self.grant_all();
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     pub(super) fn intervene(&mut self, op: &Op) -> Outcome {
@@ -109,17 +109,17 @@ impl Model {
                     let locks = self.finish(at, Cause::Forced);
                     self.operator = None;
                     self.grant_in_turn(locks);
-                    return Ok(Answer::Released { fence: Some(*fence) });
+                    return Ok(CommandOutput::Released { fence: Some(*fence) });
                 }
-                if self.force_take(lock, *fence, by) {
-                    return Ok(Answer::Released { fence: Some(*fence) });
+                if self.force_redis_lock(lock, *fence, by) {
+                    return Ok(CommandOutput::Released { fence: Some(*fence) });
                 }
                 let is_again = |event: &Event| {
                     let is_end = matches!(event.what, EventKind::Ended { cause: Cause::Forced, fence: ended, .. } if ended == *fence);
                     is_end && event.lock == *lock && event.at.0 + TOMBSTONE_TTL_MS > self.now
                 };
                 match self.history.iter().any(is_again) {
-                    true => Ok(Answer::Left { count: 0 }),
+                    true => Ok(CommandOutput::Left { count: 0 }),
                     false => Err(Rejection::NotHolder),
                 }
             }
@@ -134,7 +134,7 @@ impl Model {
                 if keys.is_empty() {
                     let is_again = self.history.iter().any(is_again);
                     return if is_again {
-                        Ok(Answer::Left { count: 0 })
+                        Ok(CommandOutput::Left { count: 0 })
                     } else {
                         Err(Rejection::NoSuchWaiter)
                     };
@@ -147,7 +147,7 @@ impl Model {
                 }
                 self.operator = None;
                 self.grant_in_turn(locks);
-                Ok(Answer::Left { count: keys.len() as u64 })
+                Ok(CommandOutput::Left { count: keys.len() as u64 })
             }
             other => panic!("no intervention: {other:?}"),
         }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use holdfast_core::{
-    Answer, Cause, Intervention, Outcome, Owner, QuotaKind, Rejection, SessionGrant, SessionId, SessionKey,
-    SessionRef, Ttl,
+    Cause, CommandOutput, Intervention, Outcome, Owner, QuotaKind, Rejection, SessionGrant, SessionId,
+    SessionKey, SessionRef, Ttl,
 };
 
 use crate::rules::options::OptionsExt;
@@ -81,7 +81,11 @@ impl Model {
             .iter()
             .filter(|(of, .., at)| *of == id && self.now <= at + ttl.ms().max(TOMBSTONE_TTL_MS));
         let forced: Vec<_> = recent.map(|(_, lock, fence, _)| (lock.clone(), *fence)).collect();
-        Ok(if forced.is_empty() { Answer::Session(grant) } else { Answer::SessionWithForced(grant, forced) })
+        Ok(if forced.is_empty() {
+            CommandOutput::Session(grant)
+        } else {
+            CommandOutput::SessionWithForced(grant, forced)
+        })
     }
 
     pub(crate) fn end_session(&mut self, session_use: &SessionRef) -> Outcome {
@@ -89,10 +93,10 @@ impl Model {
         let ended = self.session(session_use.id).and_then(|session| session.ended);
         if let (Err(Rejection::SessionExpired), Some((Cause::SessionEnded, released, _))) = (&checked, ended)
         {
-            return Ok(Answer::SessionEnded { released });
+            return Ok(CommandOutput::SessionEnded { released });
         }
         checked?;
-        Ok(Answer::SessionEnded { released: self.close_session(session_use.id, Cause::SessionEnded) })
+        Ok(CommandOutput::SessionEnded { released: self.close_session(session_use.id, Cause::SessionEnded) })
     }
 
     pub(crate) fn force_end_session(
@@ -103,18 +107,18 @@ impl Model {
     ) -> Outcome {
         let session = self.session(id).filter(|session| session.is_known(self.now));
         match session.ok_or(Rejection::SessionNotFound)?.ended {
-            Some((Cause::Forced, ..)) => return Ok(Answer::Left { count: 0 }),
+            Some((Cause::Forced, ..)) => return Ok(CommandOutput::Left { count: 0 }),
             Some(_) => return Err(Rejection::SessionNotFound),
             None => {}
         }
         let mut live = self.attempts.iter().filter(|a| a.session == Some(id) && a.deadline().is_some());
         if live.any(|attempt| last_seen.is_some_and(|seen| attempt.number > seen)) {
-            return Ok(Answer::Done);
+            return Ok(CommandOutput::Done);
         }
         self.operator = Some(Arc::new(by.clone()));
         let released = self.close_session(id, Cause::Forced);
         self.operator = None;
-        Ok(Answer::SessionEnded { released })
+        Ok(CommandOutput::SessionEnded { released })
     }
 
     /// Ends the session's waits, then its holds, and only then grants the locks.

@@ -1,10 +1,10 @@
 //! Transactions in the model: commits, conflicts and duplicates.
 
 use holdfast_core::keys::{CallId, Key, Proposal, Transaction, TransactionId, Verdict};
-use holdfast_core::{Answer, Outcome, Owner, QuotaKind, Rejection};
+use holdfast_core::{CommandOutput, Outcome, Owner, QuotaKind, Rejection};
 
 use crate::rules::Model;
-use crate::rules::keys::{Staged, bytes_of, takes_of};
+use crate::rules::keys::{Staged, bytes_of, redis_locks_of};
 
 const RESERVATION_MS: u64 = 1_000;
 /// The maximum number of bytes that a release may add beyond a quota.
@@ -54,12 +54,12 @@ impl Transactions {
     }
 
     fn committed(&self) -> Outcome {
-        Ok(Answer::Transacted(Verdict::Committed { revision: self.revision }))
+        Ok(CommandOutput::Transacted(Verdict::Committed { revision: self.revision }))
     }
 
     fn conflict(&self, call: CallId) -> Outcome {
         let is_reserved = self.reservations.iter().any(|reservation| reservation.call == call);
-        Ok(Answer::Transacted(Verdict::Conflict { revision: self.revision, is_reserved }))
+        Ok(CommandOutput::Transacted(Verdict::Conflict { revision: self.revision, is_reserved }))
     }
 }
 
@@ -76,7 +76,7 @@ impl Model {
         }
         let is_blocked = self.transactions.is_blocked(id.call, proposal);
         let is_current = self.reads_hold(proposal) && self.is_on_time(proposal);
-        let may_commit = !is_blocked && is_current && self.upstream.lets_cluster_answer();
+        let may_commit = !is_blocked && is_current && self.upstream.lets_cluster_serve();
         let Some(staged) = may_commit.then(|| self.stage(author, &proposal.steps)).flatten() else {
             self.transactions.decided.push((*id, false));
             if is_blocked || *reserves {
@@ -84,7 +84,7 @@ impl Model {
             }
             return self.transactions.conflict(id.call);
         };
-        let admitted = self.check_takes(&author.owner, &staged).and(self.check_bytes(
+        let admitted = self.check_redis_locks(&author.owner, &staged).and(self.check_bytes(
             &author.owner,
             &staged,
             key_bytes_max,
@@ -99,7 +99,7 @@ impl Model {
     pub(super) fn unreserve(&mut self, call: CallId) -> Outcome {
         self.transactions.revision += 1;
         self.transactions.reservations.retain(|reservation| reservation.call != call);
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     fn reads_hold(&self, proposal: &Proposal) -> bool {
@@ -119,19 +119,19 @@ impl Model {
         let used = bytes_of(&self.keys, Some(caller));
         let wanted = bytes_of(&staged.keys, Some(caller));
         let is_small = bytes_of(&staged.keys, None) <= bytes_of(&self.keys, None) + RELEASE_BYTES_MAX;
-        let was_taken = |key: &&Key| self.keys.get(*key).is_some_and(|stored| stored.take.is_some());
-        let mut changed_takes = staged.writes.iter().map(|(key, ..)| key).filter(was_taken);
+        let was_taken = |key: &&Key| self.keys.get(*key).is_some_and(|stored| stored.redis_lock.is_some());
+        let mut changed_redis_locks = staged.writes.iter().map(|(key, ..)| key).filter(was_taken);
         let is_near_limit = wanted <= limit + limit / 4 + RELEASE_BYTES_MAX;
-        let is_release = changed_takes.any(|key| is_near_limit || !staged.keys.contains_key(key));
+        let is_release = changed_redis_locks.any(|key| is_near_limit || !staged.keys.contains_key(key));
         if wanted <= used.max(limit) || is_release && is_small && staged.last_fence == self.fence {
             return Ok(());
         }
         Err(Rejection::QuotaFull { which: QuotaKind::KeyBytes, limit, used })
     }
 
-    fn check_takes(&self, owner: &Owner, staged: &Staged) -> Result<(), Rejection> {
+    fn check_redis_locks(&self, owner: &Owner, staged: &Staged) -> Result<(), Rejection> {
         let Some(caller) = owner.caller() else { return Ok(()) };
-        match takes_of(&staged.keys, caller).saturating_sub(takes_of(&self.keys, caller)) {
+        match redis_locks_of(&staged.keys, caller).saturating_sub(redis_locks_of(&self.keys, caller)) {
             0 => Ok(()),
             more => self.check_quota(owner, QuotaKind::Holds, more),
         }

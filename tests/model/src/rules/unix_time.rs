@@ -1,6 +1,6 @@
 //! The Unix time of the key space in the model.
 
-use holdfast_core::{Answer, Outcome};
+use holdfast_core::{CommandOutput, Outcome};
 
 use crate::rules::Model;
 
@@ -43,7 +43,7 @@ impl Model {
     pub(super) fn set_epoch(&mut self, epoch: u64) -> Outcome {
         let former_epoch = self.epoch_at(self.now).unwrap_or(0);
         self.unix_time.last_correction = Some(Correction { at: self.now, former_epoch, epoch });
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     pub(super) fn record_wall_clock(&mut self, unix_ms: u64) -> Outcome {
@@ -51,6 +51,6 @@ impl Model {
         if expected.is_none_or(|expected| expected.abs_diff(unix_ms) > DRIFT_MS) {
             self.unix_time.wall_clock = Some((self.now, unix_ms));
         }
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 }

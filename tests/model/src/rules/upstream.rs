@@ -2,7 +2,7 @@
 
 use holdfast_core::keys::{Author, Step, Verdict};
 use holdfast_core::upstream::{Phase, Transition, UpstreamChange};
-use holdfast_core::{Answer, Cause, Outcome, Owner};
+use holdfast_core::{Cause, CommandOutput, Outcome, Owner};
 
 use crate::rules::Model;
 
@@ -16,7 +16,7 @@ pub(crate) struct Upstream {
 }
 
 impl Upstream {
-    pub(crate) fn lets_cluster_answer(&self) -> bool {
+    pub(crate) fn lets_cluster_serve(&self) -> bool {
         [Phase::Unused, Phase::Declined, Phase::TakenOver].contains(&self.phase)
     }
 }
@@ -29,14 +29,14 @@ impl Model {
         }
         let revision = self.upstream.changes.len() as u64;
         if revision > change.replaces && self.upstream.changes.last() == Some(&change.id) {
-            return Ok(Answer::Transacted(Verdict::Committed { revision }));
+            return Ok(CommandOutput::Transacted(Verdict::Committed { revision }));
         }
-        Ok(Answer::Transacted(Verdict::Conflict { revision, is_reserved: false }))
+        Ok(CommandOutput::Transacted(Verdict::Conflict { revision, is_reserved: false }))
     }
 
     pub(crate) fn allows(&self, transition: &Transition) -> bool {
         let phase = self.upstream.phase;
-        let is_paused = !self.upstream.lets_cluster_answer() && phase != Phase::Forwarding;
+        let is_paused = !self.upstream.lets_cluster_serve() && phase != Phase::Forwarding;
         match transition {
             Transition::Decline => phase == Phase::Unused,
             Transition::Forward(_) if phase == Phase::Unused => self.keys.is_empty(),
@@ -48,7 +48,7 @@ impl Model {
             Transition::Import { .. } | Transition::ImportWithRecord { .. } | Transition::TakeOver => {
                 phase == Phase::TakingOver
             }
-            Transition::HandBack(_) => self.upstream.lets_cluster_answer(),
+            Transition::HandBack(_) => self.upstream.lets_cluster_serve(),
             Transition::Prolong | Transition::Abort => is_paused,
             Transition::DropKeys => phase == Phase::Forwarding && !self.keys.is_empty(),
             Transition::Forget => !is_paused,

@@ -7,7 +7,7 @@ use holdfast_core::keys::{
     Transaction, TransactionId, Value, Verdict,
 };
 use holdfast_core::{
-    Answer, Batch, ClusterTime, ClusterVersion, EncodedOp, LockTable, Op, Owner, SnapshotReader,
+    Batch, ClusterTime, ClusterVersion, CommandOutput, EncodedOp, LockTable, Op, Owner, SnapshotReader,
 };
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -125,7 +125,7 @@ proptest! {
             let batch = Batch { now: ClusterTime(now), ops: vec![op.clone()] };
             let (mut copy, applied) = (restored(&table), table.apply(&batch));
             prop_assert_eq!((copy.apply(&batch).events, copy.digest()), (applied.events, table.digest()));
-            let is_committed = matches!(applied.outcomes[0], Ok(Answer::Transacted(Verdict::Committed { .. })));
+            let is_committed = matches!(applied.outcomes[0], Ok(CommandOutput::Transacted(Verdict::Committed { .. })));
             prop_assert!(is_committed || is_stale);
             if decided.insert(at) && is_committed {
                 prop_assert_eq!(&model.run(commands, now), replies);

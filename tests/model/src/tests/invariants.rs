@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::keys::TakeView;
+use holdfast_core::keys::RedisLockView;
 use holdfast_core::{
-    Answer, Applied, AttemptKey, Batch, Cause, ClusterTime, EventKind, Fence, LockName, LockTable, Op,
+    Applied, AttemptKey, Batch, Cause, ClusterTime, CommandOutput, EventKind, Fence, LockName, LockTable, Op,
     Outcome, Share,
 };
 
@@ -51,7 +51,7 @@ impl Invariants {
             (*holders, *waiters) = (*holders + change.holders, *waiters + change.waiters);
         }
         self.check_occupancy(table)?;
-        self.follow_answers(batch, applied, table);
+        self.follow_outcomes(batch, applied, table);
         self.check_deadlines(table)?;
         self.check_locks(batch, table)
     }
@@ -86,7 +86,12 @@ impl Invariants {
             let shares: Vec<_> = view.holders.iter().map(|holder| holder.share).collect();
             let is_of_one_kind = match view.limit {
                 // A Redis lock is exclusive, although its waiters may request permits.
-                Some(_) if table.takes().from(name.as_str()).any(|take| take.lock() == name) => {
+                Some(_)
+                    if table
+                        .redis_locks()
+                        .from(name.as_str())
+                        .any(|redis_lock| redis_lock.lock() == name) =>
+                {
                     shares.len() == 1
                 }
                 Some(_) => shares.iter().all(|share| matches!(share, Share::Permits(_))),
@@ -148,7 +153,7 @@ impl Invariants {
     }
 
     /// Renewals emit no events, so the new deadline comes from their answers.
-    fn follow_answers(&mut self, batch: &Batch, applied: &Applied, table: &LockTable) {
+    fn follow_outcomes(&mut self, batch: &Batch, applied: &Applied, table: &LockTable) {
         let now = table.now();
         for (op, outcome) in batch.ops.iter().map(Op::without_caller).zip(&applied.outcomes) {
             if let Op::AcquireWithOptions(attempt) = op {
@@ -167,15 +172,15 @@ impl Invariants {
         // the TTL of a Redis lock.
         for (fence, (lock, reported)) in &mut self.holds {
             let holders = table.view(lock, now).holders;
-            let is_take = reported.key == AttemptKey::of_take(*fence);
+            let is_redis_lock = reported.key == AttemptKey::of_redis_lock(*fence);
             if let Some(holder) =
-                holders.iter().find(|holder| holder.fence == *fence && (holder.is_releasing || is_take))
+                holders.iter().find(|holder| holder.fence == *fence && (holder.is_releasing || is_redis_lock))
             {
                 reported.deadline = now.after(holder.expires_in_ms);
             }
         }
         for outcome in &applied.outcomes {
-            let Ok(Answer::GrantedMany(grant)) = outcome else { continue };
+            let Ok(CommandOutput::GrantedMany(grant)) = outcome else { continue };
             for (lock, fence) in &grant.fences {
                 // Each hold has its own deadline, but the response only reports the earliest.
                 let holders = table.view(lock, now).holders;
@@ -188,7 +193,7 @@ impl Invariants {
     }
 
     fn follow_grant(&mut self, key: &AttemptKey, outcome: &Outcome, now: ClusterTime) {
-        let Ok(Answer::Granted(grant)) = outcome else { return };
+        let Ok(CommandOutput::Granted(grant)) = outcome else { return };
         if let Some((_, reported)) =
             self.holds.get_mut(&grant.fence).filter(|(_, reported)| reported.key == *key)
         {
@@ -213,7 +218,7 @@ impl Invariants {
                 return Err(format!("the lease of {lock} should be over since {:?}", reported.deadline));
             }
             let expires =
-                holder.is_none_or(|holder| holder.metadata.as_json() != TakeView::METADATA_WITHOUT_TTL);
+                holder.is_none_or(|holder| holder.metadata.as_json() != RedisLockView::METADATA_WITHOUT_TTL);
             if expires && table.next_due().is_none_or(|due| due > reported.deadline) {
                 return Err(format!("the leader would sleep through the deadline of {lock}"));
             }

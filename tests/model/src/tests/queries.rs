@@ -48,8 +48,8 @@ impl Model {
         let is_counted =
             |at: &usize| matches!(self.attempts[*at].state, State::Waits { .. }) && self.first_of(*at) == *at;
         let waiting = (0..self.attempts.len()).filter(is_counted).count();
-        let takes = self.keys.values().filter(|stored| stored.take.is_some());
-        ((held.len() + takes.count()) as u64, waiting as u64)
+        let redis_locks = self.keys.values().filter(|stored| stored.redis_lock.is_some());
+        ((held.len() + redis_locks.count()) as u64, waiting as u64)
     }
 
     /// The key's newest session, live or ended.

@@ -1,7 +1,8 @@
 //! Compares three replicas: one applies batches directly, one replays the encoded log, and one restores a snapshot.
 
 use holdfast_core::{
-    Answer, Batch, BatchEncoder, ClusterVersion, EncodedOp, LockTable, Outcome, SnapshotReader, VersionRange,
+    Batch, BatchEncoder, ClusterVersion, CommandOutput, EncodedOp, LockTable, Outcome, SnapshotReader,
+    VersionRange,
 };
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
@@ -48,7 +49,7 @@ pub(crate) fn run(script: &Script, expiries_max: u64) -> Result<(), TestCaseErro
 }
 
 fn is_overdue_grant(outcome: &Outcome) -> bool {
-    matches!(outcome, Ok(Answer::Granted(grant)) if grant.expires_in_ms == 0)
+    matches!(outcome, Ok(CommandOutput::Granted(grant)) if grant.expires_in_ms == 0)
 }
 
 /// Round-trips a batch through its log encoding.

@@ -8,10 +8,10 @@ pub(crate) mod strategies;
 pub(crate) mod transactions;
 
 use holdfast_core::{
-    AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, Batch, Caller, ClusterId, ClusterTime,
-    ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata, Op, Origin,
-    Owner, Ownership, Permits, Place, Prefix, Prefixes, Reason, SessionId, SessionKey, SessionRef, Share,
-    StorageId, Ttl, Wait,
+    AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, Batch, Caller, ClusterId,
+    ClusterTime, ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata,
+    Op, Origin, Owner, Ownership, Permits, Prefix, Prefixes, Reason, SessionId, SessionKey, SessionRef,
+    Share, StorageId, Ttl, Wait,
 };
 
 use crate::rules::Model;
@@ -91,7 +91,7 @@ pub(crate) enum Action {
         node: u64,
         storage: u128,
     },
-    Found {
+    InitClusterId {
         cluster: u128,
     },
     SetLimit {
@@ -144,7 +144,7 @@ pub(crate) enum Action {
         unix_ms: u64,
     },
     /// A transition of the migration from Redis. An import uses the steps of the given transaction.
-    Move {
+    Migrate {
         choice: usize,
         import: transactions::Planned,
     },
@@ -194,17 +194,17 @@ impl ManyTarget {
         AttemptKey([200 + self.person as u8; 16])
     }
 
-    fn places(&self) -> Vec<Place> {
-        self.each().map(|who| Place { lock: who.lock(), key: who.key() }).collect()
+    fn places(&self) -> Vec<AttemptRef> {
+        self.each().map(|who| AttemptRef { lock: who.lock(), key: who.key() }).collect()
     }
 
-    fn named(&self, named: bool) -> Option<LockList<Place>> {
+    fn named(&self, named: bool) -> Option<LockList<AttemptRef>> {
         named.then(|| LockList::new(self.places()).unwrap())
     }
 
     fn acquire(&self, wait: usize, origin: Origin, conflict: usize) -> AcquireMany {
         let item = |who: Target| Item {
-            place: Place { lock: who.lock(), key: who.key() },
+            place: AttemptRef { lock: who.lock(), key: who.key() },
             share: if conflict == 4 { permits(2, 1) } else { who.share() },
         };
         AcquireMany {
@@ -414,19 +414,19 @@ impl Action {
             Self::AsCaller(caller, action) => {
                 Op::AsCaller { caller: caller.clone(), op: Box::new(action.op(model)) }
             }
-            Self::SetEpoch { .. } | Self::Move { .. } if model.version.0 < 4 => {
+            Self::SetEpoch { .. } | Self::Migrate { .. } if model.version.0 < 4 => {
                 Op::RaiseVersion { to: ClusterVersion::FOURTH }
             }
-            Self::Move { choice, .. } if model.version.0 < 5 && choice % 4 == 0 => {
+            Self::Migrate { choice, .. } if model.version.0 < 5 && choice % 4 == 0 => {
                 Op::RaiseVersion { to: ClusterVersion::FIFTH }
             }
-            Self::Move { choice, import } => import.transition(model, *choice),
+            Self::Migrate { choice, import } => import.transition(model, *choice),
             Self::SetEpoch { unix_ms } => Op::SetEpoch { unix_ms: *unix_ms },
             Self::RecordWallClock { unix_ms } => Op::RecordWallClock { unix_ms: *unix_ms },
             Self::RaiseVersion { to } => Op::RaiseVersion { to: ClusterVersion(*to) },
             Self::NodeHeartbeat { node, boot } => Op::NodeHeartbeat { node: *node, boot: *boot },
             Self::Register { node, storage } => Op::Register { node: *node, storage: StorageId(*storage) },
-            Self::Found { cluster } => Op::Found { cluster: ClusterId(*cluster) },
+            Self::InitClusterId { cluster } => Op::InitClusterId { cluster: ClusterId(*cluster) },
             Self::SetLimit { lock, limit } => {
                 Op::SetLimit { lock: lock_name(*lock), limit: Limit::new(*limit).unwrap() }
             }

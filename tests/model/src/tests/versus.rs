@@ -49,7 +49,7 @@ fn same_state(at: &str, table: &LockTable, model: &Model) -> Result<(), TestCase
         same(at, "usage", &table.usage(caller), &model.usage(caller))?;
     }
     for node in 1..=3 {
-        same(at, "folder", &table.storage_of(node), &model.folder(node))?;
+        same(at, "folder", &table.storage_of(node), &model.directory(node))?;
     }
     let kept: Vec<_> = table.event_history().after(0).into_iter().flatten().cloned().collect();
     same(at, "event history", &kept, &model.history)?;
@@ -159,19 +159,19 @@ fn view(model: &Model, name: &LockName, now: u64) -> LockView {
     let limit = model.is_used(name).then(|| model.limit(name)).flatten();
     let delay_ms = model.delay_of(name).map(|until| until.saturating_sub(now)).filter(|left| *left > 0);
     let (name, holders, seq) =
-        (name.clone(), holders.chain(take_view(model, name, now)).collect(), model.seq);
+        (name.clone(), holders.chain(redis_lock_view(model, name, now)).collect(), model.seq);
     LockView { name, holders, limit, queue, queue_length, seq, delay_ms }
 }
 
-fn take_view(model: &Model, name: &LockName, now: u64) -> Option<HolderView> {
+fn redis_lock_view(model: &Model, name: &LockName, now: u64) -> Option<HolderView> {
     let stored = model.key_of(name)?;
-    let take = stored.take.as_ref()?;
+    let redis_lock = stored.redis_lock.as_ref()?;
     Some(HolderView {
-        owner: take.author.owner.clone(),
-        fence: take.fence,
+        owner: redis_lock.author.owner.clone(),
+        fence: redis_lock.fence,
         ttl: stored.ttl(),
         expires_in_ms: stored.summary(now).expires_in_ms,
-        held_ms: now - take.granted_at,
+        held_ms: now - redis_lock.granted_at,
         share: Share::Exclusive,
         slots: Slots::NONE,
         session: None,

@@ -37,7 +37,7 @@ impl Client {
 
     pub(super) async fn proclaim(&self, spec: AttemptSpec, said: u16) -> bool {
         let call = self.begin(spec, Action::Proclaim);
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
                 replica
                     .propose(command::Proclaim {
@@ -48,7 +48,7 @@ impl Client {
                     .await
             })
             .await;
-        let result = result_of(answer, CallResult::granted);
+        let result = result_of(response, CallResult::granted);
         self.complete(&call, &result);
         matches!(result, CallResult::Granted(..))
     }
@@ -73,7 +73,7 @@ impl Client {
 
     async fn hand_over_once(&self, spec: AttemptSpec, successor: Owner) -> CallResult {
         let call = self.begin(spec, Action::HandOver);
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| {
                 let successor = successor.clone();
                 async move {
@@ -83,7 +83,7 @@ impl Client {
                 }
             })
             .await;
-        let result = result_of(answer, |fence| CallResult::Released(Some(fence.0)));
+        let result = result_of(response, |fence| CallResult::Released(Some(fence.0)));
         self.complete(&call, &result);
         result
     }

@@ -40,13 +40,13 @@ impl Client {
         for _ in 0..3 {
             let call = self.begin(AttemptSpec::without_attempt(lock), Action::ForceRelease(fence.0));
             let by = self.intervention();
-            let answer = self
+            let response = self
                 .ask(&call, CALL_TIMEOUT, move |replica| {
                     let by = by.clone();
                     async move { replica.propose(command::ForceRelease { lock: name(lock), fence, by }).await }
                 })
                 .await;
-            let result = result_of(answer, |()| CallResult::Forced);
+            let result = result_of(response, |()| CallResult::Forced);
             self.complete(&call, &result);
             if !matches!(result, CallResult::Unknown | CallResult::NotDone) && !one_in(8) {
                 return; // One in eight repeats the request.
@@ -57,13 +57,13 @@ impl Client {
     async fn force_leave(&self, lock: u64, owner: Owner) {
         let call = self.begin(AttemptSpec::without_attempt(lock), Action::ForceLeave);
         let by = self.intervention();
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| {
                 let (owner, by) = (owner.clone(), by.clone());
                 async move { replica.propose(command::ForceLeave { lock: name(lock), owner, by }).await }
             })
             .await;
-        let result = result_of(answer, |_| CallResult::Forced);
+        let result = result_of(response, |_| CallResult::Forced);
         self.complete(&call, &result);
     }
 }

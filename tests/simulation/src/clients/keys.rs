@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use holdfast_core::keys::{Change, Draft, Effect, End, Expiry, Found, Key, TimeLeft, Value};
 use holdfast_core::{ClusterVersion, Owner};
-use holdfast_replica::requests::{CallFailure, KeyCall, TransactFailure, Unanswered};
+use holdfast_replica::requests::{CallFailure, KeyCall, RequestError, TransactFailure};
 
 use super::{CALL_TIMEOUT, Client, NoReply, caller_of, pause_ms, pick};
 use crate::executor::{self, Nanos, below, now, one_in};
@@ -103,7 +103,7 @@ impl Client {
         };
         let result = match self.ask(&call, CALL_TIMEOUT, ask).await {
             Ok(Ok(result)) => result,
-            Ok(Err(TransactFailure::Failed(CallFailure::Unanswered(Unanswered::UnknownOutcome(_)))))
+            Ok(Err(TransactFailure::Failed(CallFailure::RequestError(RequestError::UnknownOutcome(_)))))
             | Err(NoReply::Lost) => return KeyResult::Unknown,
             Ok(Err(_)) | Err(NoReply::NotConnected) => KeyResult::NotDone,
         };

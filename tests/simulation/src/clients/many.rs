@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::{
-    AttemptKey, Fence, Item, LockList, LockName, ManyGrant, Place as LockPlace, Rejection, command,
-};
+use holdfast_core::{AttemptKey, AttemptRef, Fence, Item, LockList, LockName, ManyGrant, Rejection, command};
 use holdfast_replica::requests::{ManyAttempt, WaitOutcome};
 
 use super::nested::shuffled;
@@ -46,13 +44,13 @@ impl ManySpec {
         }
     }
 
-    fn places(specs: &[AttemptSpec]) -> LockList<LockPlace> {
+    fn places(specs: &[AttemptSpec]) -> LockList<AttemptRef> {
         several(specs.iter().map(place).collect())
     }
 }
 
-fn place(spec: &AttemptSpec) -> LockPlace {
-    LockPlace { lock: spec.name(), key: spec.attempt }
+fn place(spec: &AttemptSpec) -> AttemptRef {
+    AttemptRef { lock: spec.name(), key: spec.attempt }
 }
 
 fn several<T: holdfast_core::OfLock>(list: Vec<T>) -> LockList<T> {
@@ -119,7 +117,7 @@ impl Client {
         let wanted = spec.attempt();
         let patience = hangs_up.unwrap_or(Duration::from_millis(wait_ms) + CALL_TIMEOUT);
         let (triggers, node) = (self.triggers.clone(), call.node);
-        let answer = self
+        let response = self
             .ask(&call, patience, move |replica| {
                 let (wanted, triggers) = (wanted.clone(), triggers.clone());
                 async move {
@@ -133,7 +131,7 @@ impl Client {
             })
             .await;
         let mut granted = None;
-        let result = result_of_acquire(answer, |grant| {
+        let result = result_of_acquire(response, |grant| {
             granted = Some(grant);
             CallResult::Unknown
         });
@@ -181,14 +179,14 @@ impl Client {
         let is_named = one_in(3);
         let call = self.begin_all(if is_named { held } else { &spec.specs }, &Action::Renew);
         let (key, named) = (spec.key, is_named.then(|| ManySpec::places(held)));
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| {
                 let named = named.clone();
                 async move { replica.propose(command::RenewMany { key, named, ttl: None }).await }
             })
             .await;
         let mut granted = None;
-        let result = result_of(answer, |grant| {
+        let result = result_of(response, |grant| {
             granted = Some(grant);
             CallResult::Unknown
         });
@@ -201,14 +199,14 @@ impl Client {
         for _ in 0..3 {
             let call = self.begin_all(concerned, &Action::Release);
             let (key, named) = (spec.key, is_named.then(|| ManySpec::places(held)));
-            let answer = self
+            let response = self
                 .ask(&call, CALL_TIMEOUT, move |replica| {
                     let named = named.clone();
                     async move { replica.propose(command::ReleaseMany { key, named }).await }
                 })
                 .await;
             let mut released: Vec<(LockName, Option<Fence>)> = Vec::new();
-            let result = result_of(answer, |fences| {
+            let result = result_of(response, |fences| {
                 released = fences;
                 CallResult::Unknown
             });

@@ -83,7 +83,7 @@ impl Client {
         for _ in 0..3 {
             let call = self.begin_all(&[], &Action::RenewSession);
             let owner = owner.clone();
-            let answer = self
+            let response = self
                 .ask(&call, CALL_TIMEOUT, move |replica| {
                     let owner = owner.clone();
                     async move {
@@ -98,7 +98,7 @@ impl Client {
                     }
                 })
                 .await;
-            if let Ok(Ok(opened)) = &answer {
+            if let Ok(Ok(opened)) = &response {
                 let id = SessionRef { id: opened.id, key };
                 return Some(Session { id, ttl_ms, kept: Mutex::default() });
             }
@@ -200,13 +200,13 @@ impl Client {
         let specs: Vec<_> = held.iter().map(|(spec, _)| *spec).collect();
         let call = self.begin_all(&specs, &Action::RenewSession);
         let id = session.id;
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
                 replica.propose(command::RenewSession { session: id }).await
             })
             .await;
         let mut expires_in_ms = None;
-        let result = result_of(answer, |(grant, _)| {
+        let result = result_of(response, |(grant, _)| {
             expires_in_ms = Some(grant.expires_in_ms);
             CallResult::Unknown
         });
@@ -226,12 +226,12 @@ impl Client {
             let specs: Vec<_> = kept.iter().map(|kept| kept.spec).collect();
             let call = self.begin_all(&specs, &Action::EndSession);
             let id = session.id;
-            let answer = self
+            let response = self
                 .ask(&call, CALL_TIMEOUT, move |replica| async move {
                     replica.propose(command::EndSession { session: id }).await
                 })
                 .await;
-            let result = result_of(answer, |_| CallResult::Released(None));
+            let result = result_of(response, |_| CallResult::Released(None));
             self.complete_each(&call, |line| {
                 let of_line = kept.iter().find(|kept| kept.spec.attempt == line.attempt);
                 match (of_line.and_then(|kept| kept.fence), &result) {

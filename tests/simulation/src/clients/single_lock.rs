@@ -64,7 +64,7 @@ impl Client {
         let wanted = spec.attempt();
         let patience = hangs_up.unwrap_or(Duration::from_millis(spec.wait_ms) + CALL_TIMEOUT);
         let (triggers, node) = (self.triggers.clone(), call.node);
-        let answer = self
+        let response = self
             .ask(&call, patience, move |replica| {
                 let (wanted, triggers) = (wanted.clone(), triggers.clone());
                 async move {
@@ -77,19 +77,19 @@ impl Client {
                 }
             })
             .await;
-        let result = result_of_acquire(answer, CallResult::granted);
+        let result = result_of_acquire(response, CallResult::granted);
         self.complete(&call, &result);
         result
     }
 
     pub(super) async fn renew(&self, spec: AttemptSpec) -> bool {
         let call = self.begin(spec, Action::Renew);
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
                 replica.propose(command::Renew { lock: spec.name(), key: spec.attempt, ttl: None }).await
             })
             .await;
-        let result = result_of(answer, CallResult::granted);
+        let result = result_of(response, CallResult::granted);
         self.complete(&call, &result);
         matches!(result, CallResult::Granted(..))
     }
@@ -107,14 +107,14 @@ impl Client {
 
     async fn release_once(&self, spec: AttemptSpec) -> CallResult {
         let call = self.begin(spec, Action::Release);
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
                 replica
                     .propose(command::Release { lock: spec.name(), key: spec.attempt, run: spec.run() })
                     .await
             })
             .await;
-        let result = result_of(answer, |released| {
+        let result = result_of(response, |released| {
             let fence = released.fence.map(|fence| fence.0);
             if released.effective_in_ms > 0 {
                 CallResult::Releasing(fence)
@@ -128,7 +128,7 @@ impl Client {
 
     pub(super) async fn read(&self, lock: u64) -> CallResult {
         let call = self.begin(AttemptSpec::without_attempt(lock), Action::Read);
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
                 let look = move |table: &holdfast_core::LockTable, now| {
                     let view = table.view(&name(lock), now);
@@ -142,7 +142,7 @@ impl Client {
                 replica.read(Consistency::Linearizable, look).await
             })
             .await;
-        let result = match answer {
+        let result = match response {
             Ok(Ok((holders, queue))) => CallResult::Seen(holders, queue),
             Ok(Err(_)) | Err(_) => CallResult::Unknown,
         };
@@ -154,12 +154,12 @@ impl Client {
     async fn set_limit(&mut self, lock: u64, limit: u32) {
         let call = self.begin(AttemptSpec::without_attempt(lock), Action::SetLimit(limit));
         let wanted = Limit::new(limit.into()).expect("within the limits");
-        let answer = self
+        let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| async move {
                 replica.propose(command::SetLimit { lock: name(lock), limit: wanted }).await
             })
             .await;
-        let result = result_of(answer, |()| CallResult::LimitSet);
+        let result = result_of(response, |()| CallResult::LimitSet);
         if result == CallResult::LimitSet {
             self.limits.insert(lock, limit);
         }

@@ -17,7 +17,7 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(4);
 
 impl Client {
     /// Works until this time, and then reads the increments once more.
-    pub(crate) async fn count_while_moving(mut self, history: KeyHistory, old: OldRedis, until: Nanos) {
+    pub(crate) async fn count_while_migrating(mut self, history: KeyHistory, old: OldRedis, until: Nanos) {
         while now() < until {
             let token = label(&self.new_attempt());
             match below(10) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{AttemptKey, HoldOptions, LockList, LockName, Op, Origin, Place, SessionId, Share};
+use holdfast_core::{AttemptKey, AttemptRef, HoldOptions, LockList, LockName, Op, Origin, SessionId, Share};
 
 use crate::journal::Journal;
 
@@ -49,7 +49,7 @@ pub(crate) struct Asked<'a> {
     sessions: BTreeMap<AttemptKey, SessionId>,
     options: BTreeMap<AttemptKey, HoldOptions>,
     /// The parts of each multi-lock attempt.
-    parts: BTreeMap<AttemptKey, Vec<&'a Place>>,
+    parts: BTreeMap<AttemptKey, Vec<&'a AttemptRef>>,
     whole: BTreeMap<AttemptKey, AttemptKey>,
 }
 
@@ -97,12 +97,12 @@ impl<'a> Asked<'a> {
     }
 
     /// The single-lock parts of a multi-lock attempt.
-    pub(crate) fn places(&self, whole: &AttemptKey) -> &[&'a Place] {
+    pub(crate) fn places(&self, whole: &AttemptKey) -> &[&'a AttemptRef] {
         self.parts.get(whole).map_or(&[], Vec::as_slice)
     }
 
     /// The parts for the listed locks, or all parts if none are listed.
-    pub(crate) fn parts(&self, whole: &AttemptKey, named: Option<&LockList<Place>>) -> Vec<AttemptKey> {
+    pub(crate) fn parts(&self, whole: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Vec<AttemptKey> {
         match named {
             Some(named) => named.iter().map(|place| place.key).collect(),
             None => self.places(whole).iter().map(|place| place.key).collect(),

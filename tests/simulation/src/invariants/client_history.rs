@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use holdfast_core::{HolderSummary, Rejection, Share, Slots};
 use holdfast_history::format::{Complete, Entry, Header, Invoke, Mark};
-use holdfast_history::{Answer, Code, History, Holder, Mode, Outcome, Refusal, Request};
+use holdfast_history::{Code, History, Holder, Mode, Outcome, Refusal, Request, Success};
 
 use super::Violation;
 use crate::executor::Nanos;
@@ -43,7 +43,7 @@ fn entries(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Entry> {
                 true => Outcome::unknown("the hold may have been ended by force".into()),
                 false => outcome(line, is_doubled),
             };
-            if let Outcome::Ok(Answer::Seen { queue, .. }) = &mut outcome
+            if let Outcome::Ok(Success::Seen { queue, .. }) = &mut outcome
                 && handed_over.contains(&line.lock)
             {
                 queue.clear(); // A hand-over bypasses the queue order.
@@ -138,15 +138,15 @@ fn outcome(line: &CallRecord, is_doubled: bool) -> Outcome {
             let is_cut = line.options.max_hold_ms().is_some();
             let is_anew = line.session.is_none() && line.action != Action::Proclaim && !is_cut;
             let ttl_ms = if is_anew { line.ttl_ms } else { *expires_in_ms };
-            Outcome::Ok(Answer::Granted {
+            Outcome::Ok(Success::Granted {
                 fence: *fence,
                 ttl_ms,
                 expires_in_ms: *expires_in_ms,
                 slots: slots.iter().collect(),
             })
         }
-        CallResult::Released(fence) => Outcome::Ok(Answer::Released { fence: *fence }),
-        CallResult::Seen(holders, queue) => Outcome::Ok(Answer::Seen {
+        CallResult::Released(fence) => Outcome::Ok(Success::Released { fence: *fence }),
+        CallResult::Seen(holders, queue) => Outcome::Ok(Success::Seen {
             holders: holders
                 .iter()
                 .map(|(summary, share, slots)| holder_seen(summary, *share, slots))
@@ -185,8 +185,8 @@ fn holder_seen(summary: &HolderSummary, share: Share, slots: &Slots) -> Holder {
 
 fn done(line: &CallRecord) -> Outcome {
     match line.action {
-        Action::SetLimit(limit) => Outcome::Ok(Answer::Limited { limit }),
-        Action::ForceRelease(fence) => Outcome::Ok(Answer::Forced { fence }),
+        Action::SetLimit(limit) => Outcome::Ok(Success::Limited { limit }),
+        Action::ForceRelease(fence) => Outcome::Ok(Success::Forced { fence }),
         _ => Outcome::unknown("only a limit can be set, and a hold be ended".into()),
     }
 }

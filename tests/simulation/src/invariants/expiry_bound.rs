@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, AttemptKey, Cause, EventKind, Op};
+use holdfast_core::{AttemptKey, Cause, CommandOutput, EventKind, Op};
 
 use super::Violation;
 use super::attempts::{Asked, wanted};
@@ -78,7 +78,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
             }
         }
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
-            if !matches!(outcome, Ok(Answer::Granted(_) | Answer::GrantedMany(_))) {
+            if !matches!(outcome, Ok(CommandOutput::Granted(_) | CommandOutput::GrantedMany(_))) {
                 continue;
             }
             for key in renewed(op, &asked) {
@@ -198,7 +198,7 @@ mod tests {
     fn a_releasing_hold_ends_with_its_minimum_hold_not_its_lease() {
         let found = |least_ms: u64, over_ms| {
             let asked = acquire_with_options(1, HoldOptions::new(0, least_ms, None, None).unwrap());
-            let begun = (0, vec![(asked, Ok(Answer::Done))], vec![acquired(1, 1, false)]);
+            let begun = (0, vec![(asked, Ok(CommandOutput::Done))], vec![acquired(1, 1, false)]);
             let early = (100, vec![release_early(1, least_ms - 100)], vec![]);
             let over = (over_ms, vec![], vec![ended(1, 1, Cause::Released)]);
             check(&journal(vec![begun, early, over])).into_iter().map(|found| found.what).collect::<String>()

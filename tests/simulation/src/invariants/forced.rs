@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::{Answer, Cause, Event, EventKind, LockName, Op, Outcome};
+use holdfast_core::{Cause, CommandOutput, Event, EventKind, LockName, Op, Outcome};
 
 use super::Violation;
 use super::attempts::Asked;
@@ -15,7 +15,7 @@ const NAME: &str = "what an operator ends is over, and nothing else";
 pub(crate) fn check(journal: &Journal, lines: &[CallRecord]) -> Vec<Violation> {
     let mut model = Model { asked: Asked::of(journal), ..Model::default() };
     for entry in journal.entries.values() {
-        model.check_answers(entry);
+        model.check_responses(entry);
         for event in &entry.events {
             model.take(entry, event);
         }
@@ -46,22 +46,22 @@ impl Model<'_> {
     }
 
     /// No answer confirms a hold that an earlier entry ended by force.
-    fn check_answers(&mut self, entry: &Entry) {
+    fn check_responses(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let granted: Vec<(&LockName, u64)> = match (op, outcome) {
-                (_, Ok(Answer::GrantedMany(grant))) => {
+                (_, Ok(CommandOutput::GrantedMany(grant))) => {
                     grant.fences.iter().map(|(lock, fence)| (lock, fence.0)).collect()
                 }
-                (Op::Renew { lock, .. } | Op::Proclaim { lock, .. }, Ok(Answer::Granted(grant))) => {
+                (Op::Renew { lock, .. } | Op::Proclaim { lock, .. }, Ok(CommandOutput::Granted(grant))) => {
                     vec![(lock, grant.fence.0)]
                 }
                 (
                     Op::Acquire(acquire) | Op::AcquireShare(acquire, _) | Op::AcquireInSession(acquire, ..),
-                    Ok(Answer::Granted(grant)),
+                    Ok(CommandOutput::Granted(grant)),
                 ) => {
                     vec![(&acquire.lock, grant.fence.0)]
                 }
-                (Op::AcquireWithOptions(on), Ok(Answer::Granted(grant))) => {
+                (Op::AcquireWithOptions(on), Ok(CommandOutput::Granted(grant))) => {
                     vec![(&on.acquire.lock, grant.fence.0)]
                 }
                 _ => continue,
@@ -135,7 +135,7 @@ impl Model<'_> {
                     self.found(entry, format!("fence {fence} of {lock} is said to be ended, and is not"));
                 }
                 (Op::ForceRelease { .. }, Err(_)) => saw("a force that came too late was refused"),
-                (Op::ForceLeave { lock, owner, .. }, Ok(Answer::Left { count })) => {
+                (Op::ForceLeave { lock, owner, .. }, Ok(CommandOutput::Left { count })) => {
                     let is_it = |event: &&Event| {
                         event.what == EventKind::Left(Cause::Forced)
                             && (&event.lock, &event.owner) == (lock, owner)
@@ -160,7 +160,7 @@ fn forces_of_owners(ops: &[Op], outcomes: &[Outcome]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::{Answer, Fence, Intervention, Owner, Reason};
+    use holdfast_core::{CommandOutput, Fence, Intervention, Owner, Reason};
 
     use super::super::sample::{
         Asked, Row, acquire, acquired, done_by, ended, journal, left, proclaim, queued,
@@ -175,18 +175,24 @@ mod tests {
         let lock = LockName::new("db").unwrap();
         (
             Op::ForceRelease { lock, fence: Fence(fence), by: by() },
-            Ok(Answer::Released { fence: Some(Fence(fence)) }),
+            Ok(CommandOutput::Released { fence: Some(Fence(fence)) }),
         )
     }
 
     fn take_out(owner: &str, count: u64) -> Asked {
         let lock = LockName::new("db").unwrap();
-        (Op::ForceLeave { lock, owner: Owner::new(owner).unwrap(), by: by() }, Ok(Answer::Left { count }))
+        (
+            Op::ForceLeave { lock, owner: Owner::new(owner).unwrap(), by: by() },
+            Ok(CommandOutput::Left { count }),
+        )
     }
 
     fn found(rows: Vec<Row>) -> String {
-        let begun =
-            (0, vec![(acquire(1, 1, 1_000, 0), Ok(Answer::Done))], vec![acquired(1, 1, false), queued(2)]);
+        let begun = (
+            0,
+            vec![(acquire(1, 1, 1_000, 0), Ok(CommandOutput::Done))],
+            vec![acquired(1, 1, false), queued(2)],
+        );
         let journal = journal(std::iter::once(begun).chain(rows).collect());
         check(&journal, &[]).into_iter().map(|violation| violation.what).collect()
     }

@@ -168,7 +168,7 @@ fn last_boots(journal: &Journal) -> BTreeMap<NodeId, u32> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::{Answer, Cause};
+    use holdfast_core::{Cause, CommandOutput};
 
     use super::super::sample::{acquired, ended, journal};
     use super::*;
@@ -178,7 +178,7 @@ mod tests {
         let at = |ms| 2_000 + ms;
         let heartbeat = Op::NodeHeartbeat { node: 1, boot: 2 };
         let mut journal = journal(vec![
-            (at(0), vec![(heartbeat, Ok(Answer::Done))], vec![]),
+            (at(0), vec![(heartbeat, Ok(CommandOutput::Done))], vec![]),
             (at(100), vec![], vec![acquired(2, 2, true)]),
             (at(700), vec![], vec![ended(2, 2, Cause::Unclaimed), acquired(3, 3, true)]),
             (at(1_300), vec![], vec![ended(3, 3, Cause::Unclaimed)]),

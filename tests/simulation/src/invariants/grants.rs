@@ -1,6 +1,6 @@
 //! Concurrent grants of a lock are compatible and within its limit. Fences only rise. No hold ends without a cause.
 
-use holdfast_core::{Answer, AttemptKey, Cause, Event, EventKind, Fence, LockName, Op};
+use holdfast_core::{AttemptKey, Cause, CommandOutput, Event, EventKind, Fence, LockName, Op};
 
 use super::Violation;
 use super::attempts::Asked;
@@ -100,10 +100,10 @@ impl<'a> Model<'a> {
                 self.found(entry, format!("{key:?} renews what it has given back"));
             }
             let renewed = match (op, outcome) {
-                (Op::Renew { lock, .. } | Op::Proclaim { lock, .. }, Ok(Answer::Granted(grant))) => {
+                (Op::Renew { lock, .. } | Op::Proclaim { lock, .. }, Ok(CommandOutput::Granted(grant))) => {
                     vec![(lock, grant.fence)]
                 }
-                (Op::RenewMany { .. }, Ok(Answer::GrantedMany(grant))) => {
+                (Op::RenewMany { .. }, Ok(CommandOutput::GrantedMany(grant))) => {
                     grant.fences.iter().map(|(lock, fence)| (lock, *fence)).collect()
                 }
                 _ => continue,
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     fn done() -> holdfast_core::Outcome {
-        Ok(Answer::Done)
+        Ok(CommandOutput::Done)
     }
 
     #[test]
@@ -178,7 +178,7 @@ mod tests {
             max_left_ms: None,
             slots: holdfast_core::Slots::NONE,
         };
-        (at_ms, vec![(Op::Renew { lock, key: key(1), ttl: None }, Ok(Answer::Granted(grant)))], vec![])
+        (at_ms, vec![(Op::Renew { lock, key: key(1), ttl: None }, Ok(CommandOutput::Granted(grant)))], vec![])
     }
 
     #[test]

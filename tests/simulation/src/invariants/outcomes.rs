@@ -160,12 +160,12 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::Unclaim { .. }
         | Op::NodeHeartbeat { .. }
         | Op::Register { .. }
-        | Op::Found { .. }
+        | Op::InitClusterId { .. }
         | Op::SetLimit { .. }
         | Op::ForceRelease { .. }
         | Op::ForceLeave { .. }
         | Op::RecordWallClock { .. }
-        | Op::Reopen { .. }
+        | Op::AdvanceFences { .. }
         | Op::SetAccess { .. }
         | Op::ForceEndSession { .. }
         | Op::CountRefusals(_)
@@ -182,7 +182,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::{Answer, Limit, Owner, Share};
+    use holdfast_core::{CommandOutput, Limit, Owner, Share};
 
     use super::super::sample::{acquire, acquired, ended, journal, key, release};
     use super::*;
@@ -208,7 +208,11 @@ mod tests {
     const ACQUIRE: Action = Action::Acquire { wait_ms: 0 };
 
     fn one_grant() -> Journal {
-        journal(vec![(0, vec![(acquire(1, 1, 1_000, 0), Ok(Answer::Done))], vec![acquired(1, 5, false)])])
+        journal(vec![(
+            0,
+            vec![(acquire(1, 1, 1_000, 0), Ok(CommandOutput::Done))],
+            vec![acquired(1, 5, false)],
+        )])
     }
 
     #[test]
@@ -250,7 +254,8 @@ mod tests {
     fn a_limit_that_was_set_and_is_in_no_log_is_found() {
         let set = |limit| line(0, Action::SetLimit(limit), CallResult::LimitSet);
         let (lock, limit) = (name(0), Limit::new(3).unwrap());
-        let journal = journal(vec![(0, vec![(Op::SetLimit { lock, limit }, Ok(Answer::Done))], vec![])]);
+        let journal =
+            journal(vec![(0, vec![(Op::SetLimit { lock, limit }, Ok(CommandOutput::Done))], vec![])]);
         assert_eq!(check(&journal, &[set(3)], &[]), []);
         assert!(check(&journal, &[set(4)], &[])[0].what.contains("a limit is lost"));
     }

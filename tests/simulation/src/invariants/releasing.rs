@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_core::{Answer, AttemptKey, Cause, EventKind, Op};
+use holdfast_core::{AttemptKey, Cause, CommandOutput, EventKind, Op};
 
 use crate::coverage::saw;
 use crate::journal::Entry;
@@ -21,7 +21,7 @@ impl Releasing {
         let mut new = Vec::new();
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let (Op::Release { key, .. } | Op::ReleaseDone { key, .. }) = op else { continue };
-            if !matches!(outcome, Ok(Answer::ReleasedWithOptions { effective_in_ms: 1.., .. })) {
+            if !matches!(outcome, Ok(CommandOutput::ReleasedWithOptions { effective_in_ms: 1.., .. })) {
                 continue;
             }
             if self.0.insert(*key) {

@@ -1,9 +1,9 @@
 //! Hand-made entries for the invariants' own tests.
 
 use holdfast_core::{
-    Acquire, AcquireWithOptions, Answer, AttemptKey, Cause, ClusterTime, Event, EventKind, Fence, Grant,
-    HoldOptions, Intervention, Limit, LockName, Metadata, Op, Origin, Outcome, Owner, Share, Slots, Ttl,
-    Wait,
+    Acquire, AcquireWithOptions, AttemptKey, Cause, ClusterTime, CommandOutput, Event, EventKind, Fence,
+    Grant, HoldOptions, Intervention, Limit, LockName, Metadata, Op, Origin, Outcome, Owner, Share, Slots,
+    Ttl, Wait,
 };
 
 use crate::executor::MS;
@@ -70,7 +70,7 @@ pub(super) fn acquire_with_options(number: u8, options: HoldOptions) -> Op {
 
 /// A release that takes effect after `effective_in_ms`.
 pub(super) fn release_early(number: u8, effective_in_ms: u64) -> Asked {
-    let early = Answer::ReleasedWithOptions { fence: Fence(1), effective_in_ms, is_done: false };
+    let early = CommandOutput::ReleasedWithOptions { fence: Fence(1), effective_in_ms, is_done: false };
     (release(number), Ok(early))
 }
 
@@ -141,7 +141,7 @@ pub(super) fn proclaim(number: u8, said: &str, told: &str) -> Asked {
         max_left_ms: None,
         slots: Slots::NONE,
     };
-    (Op::Proclaim { lock: lock(), key: key(number), metadata }, Ok(Answer::Granted(grant)))
+    (Op::Proclaim { lock: lock(), key: key(number), metadata }, Ok(CommandOutput::Granted(grant)))
 }
 
 /// The time, the operations with their outcomes, and the events.

@@ -86,7 +86,7 @@ fn assign_slots(holds: &mut BTreeMap<u64, (u32, Slots)>, new: Option<u64>) {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_core::{Answer, Cause, Permits, Share};
+    use holdfast_core::{Cause, CommandOutput, Permits, Share};
 
     use super::super::sample::{acquired, ended, journal};
     use super::*;
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn a_hold_from_before_the_upgrade_occupies_a_slot() {
         for (slots, is_valid) in [(&[1][..], true), (&[0], false), (&[], false)] {
-            let raise = (Op::RaiseVersion { to: ClusterVersion::THIRD }, Ok(Answer::Done));
+            let raise = (Op::RaiseVersion { to: ClusterVersion::THIRD }, Ok(CommandOutput::Done));
             let journal = journal(vec![
                 (0, vec![raise], vec![in_slots(&[], acquired(1, 1, false))]),
                 (1, vec![], vec![in_slots(slots, acquired(2, 2, false))]),

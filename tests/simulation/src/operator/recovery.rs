@@ -10,7 +10,7 @@ use holdfast_replica::runtime::env::NodeId;
 use holdfast_replica::storage::node_store::NodeStore as _;
 
 use super::holders::Holders;
-use crate::cluster::{Folder, World};
+use crate::cluster::{Directory, World};
 use crate::coverage;
 use crate::executor::{self, WORLD, below, one_in};
 use crate::faults::{Fault, Place, Target};
@@ -33,7 +33,7 @@ struct Backup {
 }
 
 /// A data directory with its generation.
-type Stored = (Folder, usize);
+type Stored = (Directory, usize);
 
 struct Operator {
     world: World,
@@ -88,7 +88,7 @@ impl Operator {
         self.try_locks();
         match (below(6), self.restored_from.clone()) {
             (0, Some(backup)) => self.repeat_restore(&backup),
-            (1, Some(_)) => self.boot_folders_left_behind(),
+            (1, Some(_)) => self.boot_directories_left_behind(),
             (2, Some(backup)) => self.restore_everywhere(backup),
             (3, _) if self.members.len() > 1 => self.recover_beside_live_voters(node),
             (4, _) if self.members.len() > 1 => self.recover_while_others_are_away(node, held),
@@ -104,8 +104,8 @@ impl Operator {
         }
         let generation = self.holders.new_generation(backup.held.clone());
         for node in self.members.clone() {
-            let folder = self.restored_folder(node, &backup);
-            let old = self.restart_with(node, (folder, generation));
+            let directory = self.restored_directory(node, &backup);
+            let old = self.restart_with(node, (directory, generation));
             self.left_behind.insert(node, old);
             self.try_locks();
         }
@@ -120,7 +120,7 @@ impl Operator {
         }
         let mut kept = Vec::new();
         for node in some {
-            let stored = (self.restored_folder(node, backup), self.holders.generation_of[&node]);
+            let stored = (self.restored_directory(node, backup), self.holders.generation_of[&node]);
             kept.push((node, self.restart_with(node, stored)));
         }
         self.world.run_ms(below(3_000));
@@ -133,14 +133,14 @@ impl Operator {
     }
 
     /// Reboots some machines with the data directories that they had before the restore.
-    fn boot_folders_left_behind(&mut self) {
+    fn boot_directories_left_behind(&mut self) {
         let (some, _) = self.split_members();
-        some.iter().for_each(|node| self.swap_with_folder_left_behind(*node));
+        some.iter().for_each(|node| self.swap_with_directory_left_behind(*node));
         self.expect_clusters_to_notice_each_other();
-        some.iter().for_each(|node| self.swap_with_folder_left_behind(*node));
+        some.iter().for_each(|node| self.swap_with_directory_left_behind(*node));
     }
 
-    fn swap_with_folder_left_behind(&mut self, node: NodeId) {
+    fn swap_with_directory_left_behind(&mut self, node: NodeId) {
         let other = self.left_behind.remove(&node).expect("every machine was restored");
         let replaced = self.restart_with(node, other);
         self.left_behind.insert(node, replaced);
@@ -150,7 +150,7 @@ impl Operator {
         let others = self.members_but(node);
         let alive = pick(&others);
         self.stop(&others.into_iter().filter(|other| *other != alive && one_in(2)).collect::<Vec<_>>());
-        if self.recovered_folder(node).is_ok() {
+        if self.recovered_directory(node).is_ok() {
             self.violate(
                 "a recovery is refused while a voter answers",
                 format!("node {node} beside node {alive}"),
@@ -177,10 +177,10 @@ impl Operator {
     }
 
     fn recover(&mut self, node: NodeId, held: BTreeSet<u64>) {
-        match self.recovered_folder(node) {
-            Ok(folder) => {
+        match self.recovered_directory(node) {
+            Ok(directory) => {
                 let generation = self.holders.new_generation(held);
-                self.restart_with(node, (folder, generation));
+                self.restart_with(node, (directory, generation));
             }
             Err(error) => self.violate("a node whose voters are gone can be recovered", error),
         }
@@ -225,22 +225,22 @@ impl Operator {
         Some(Backup { bytes: std::iter::from_fn(|| backup.next_piece()).flatten().collect(), held })
     }
 
-    fn restored_folder(&mut self, node: NodeId, backup: &Backup) -> Folder {
+    fn restored_directory(&mut self, node: NodeId, backup: &Backup) -> Directory {
         executor::trace(|| format!("OPERATOR restores at node {node}"));
-        let folder = Folder::new();
-        let (disk, bytes) = (folder.memory.clone(), backup.bytes.clone());
+        let directory = Directory::new();
+        let (disk, bytes) = (directory.memory.clone(), backup.bytes.clone());
         let members = (1..=self.world.nodes).map(|id| (id, format!("node-{id}"))).collect();
         let restore = async move { restore_onto::<SimRuntime>(disk, &bytes, node, members).await };
         self.world.complete(WORLD, restore).expect("a restore ends").expect("the backup is whole");
-        folder
+        directory
     }
 
-    fn recovered_folder(&mut self, node: NodeId) -> Result<Folder, String> {
+    fn recovered_directory(&mut self, node: NodeId) -> Result<Directory, String> {
         executor::trace(|| format!("OPERATOR recovers at node {node}"));
         self.world.crash(node, false);
-        let (old, network) = (self.world.folder(node), self.world.network.clone());
+        let (old, network) = (self.world.directory(node), self.world.network.clone());
         // The node store outlives a recovery.
-        let new = Folder { store: old.store.clone(), ..Folder::new() };
+        let new = Directory { store: old.store.clone(), ..Directory::new() };
         let disk = new.memory.clone();
         let recover = async move {
             let mut survivor =
@@ -256,10 +256,10 @@ impl Operator {
     }
 
     /// Returns the data directory that the node had before.
-    fn restart_with(&mut self, node: NodeId, (folder, generation): Stored) -> Stored {
+    fn restart_with(&mut self, node: NodeId, (directory, generation): Stored) -> Stored {
         self.world.crash(node, false);
         executor::trace(|| format!("OPERATOR gives node {node} a data directory of generation {generation}"));
-        let old = self.world.replace_folder(node, folder);
+        let old = self.world.replace_directory(node, directory);
         self.world.start(node);
         (old, self.holders.generation_of.insert(node, generation).expect("every node has one"))
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_core::{Answer, Cause, EventKind, Op, Rejection};
+use holdfast_core::{Cause, CommandOutput, EventKind, Op, Rejection};
 
 use crate::coverage::saw;
 use crate::invariants::attempts::{Asked, wanted};
@@ -21,10 +21,10 @@ fn note_outcomes(journal: &Journal) {
         match outcome {
             Err(Rejection::Delayed { .. }) => saw("an attempt was refused during a delay"),
             Err(Rejection::AlreadyDone { .. }) => saw("a run was done already"),
-            Ok(Answer::ReleasedWithOptions { effective_in_ms: 1.., .. }) => {
+            Ok(CommandOutput::ReleasedWithOptions { effective_in_ms: 1.., .. }) => {
                 saw("a minimum hold outlasted its release")
             }
-            Ok(Answer::Queued { .. }) => {
+            Ok(CommandOutput::Queued { .. }) => {
                 for attempt in wanted(op) {
                     let node = attempt.origin.node;
                     if queued_at.insert(attempt.key, node).is_some_and(|former| former != node) {

@@ -153,8 +153,8 @@ async fn a_join_request_is_validated() {
         (json!({ "id": 2, "peer_addr": "h:1", "storage": "xyz" }), "storage"),
         (json!({ "id": 2, "peer_addr": "h:1" }), "storage"),
     ] {
-        let answer = cluster.client(1).post("/v1/cluster/members", &body, PATIENCE).await.unwrap();
-        assert_eq!((answer.status, answer.code()), (400, "invalid_argument"), "{body}");
-        assert!(answer.detail().contains(field), "{}", answer.detail());
+        let response = cluster.client(1).post("/v1/cluster/members", &body, PATIENCE).await.unwrap();
+        assert_eq!((response.status, response.code()), (400, "invalid_argument"), "{body}");
+        assert!(response.detail().contains(field), "{}", response.detail());
     }
 }

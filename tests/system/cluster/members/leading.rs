@@ -19,13 +19,13 @@ async fn a_leader_transfer_returns_once_the_target_leads() {
     let load = Load::start("load", &urls, 3).await;
     for to in [1, 2, 3, 1, 3, 2, 1] {
         let through = cluster.others(to)[usize::try_from(to).unwrap() % 2];
-        let answer = transfer(&cluster, through, to).await.ok();
-        assert_eq!(answer.body["leader_id"], to);
+        let response = transfer(&cluster, through, to).await.ok();
+        assert_eq!(response.body["leader_id"], to);
         assert_eq!(cluster.status(through).await.unwrap().leader_id(), Some(to));
     }
     let before = cluster.leader().await;
-    let answer = cluster.client(1).post("/v1/cluster/transfer", &json!({}), PATIENCE).await.unwrap().ok();
-    assert_ne!(answer.body["leader_id"], before);
+    let response = cluster.client(1).post("/v1/cluster/transfer", &json!({}), PATIENCE).await.unwrap().ok();
+    assert_ne!(response.body["leader_id"], before);
     let gap = load.stop().await;
     assert!(gap < Duration::from_secs(1), "{gap:?}");
 }
@@ -113,9 +113,9 @@ async fn the_voter_of_the_highest_priority_leads_also_after_a_rolling_restart() 
 /// Runs `scripts/rolling-restart`, and restarts a node whenever the script requests it through a file.
 async fn roll(cluster: &Cluster, urls: &[String]) {
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/rolling-restart");
-    let folder = cluster.folder().display();
+    let directory = cluster.directory().display();
     let command =
-        format!("touch {folder}/wanted-{{id}}; until [ -e {folder}/done-{{id}} ]; do sleep 0.05; done");
+        format!("touch {directory}/wanted-{{id}}; until [ -e {directory}/done-{{id}} ]; do sleep 0.05; done");
     let mut script = Command::new(script)
         .args(["--command", &command, "--endpoints", &urls.join(",")])
         .env("HOLDFAST_BIN", holdfast())
@@ -123,11 +123,12 @@ async fn roll(cluster: &Cluster, urls: &[String]) {
         .unwrap();
     let mut left = cluster.ids();
     let status = eventually(PATIENCE * 2, "all nodes are restarted", async || {
-        if let Some(at) = left.iter().position(|id| cluster.folder().join(format!("wanted-{id}")).exists()) {
+        if let Some(at) = left.iter().position(|id| cluster.directory().join(format!("wanted-{id}")).exists())
+        {
             let id = left.swap_remove(at);
             assert!(cluster.node(id).terminate().await.success());
             cluster.node(id).start();
-            std::fs::write(cluster.folder().join(format!("done-{id}")), "").unwrap();
+            std::fs::write(cluster.directory().join(format!("done-{id}")), "").unwrap();
         }
         script.try_wait().unwrap()
     })

@@ -193,7 +193,7 @@ async fn membership_changes_stay_consistent_while_leaders_are_killed() {
         cluster.adopt(joiner);
         let gone = leader;
         eventually(PATIENCE, "the killed one is removed", async || {
-            remove(&cluster, left[1], gone).await.ok().filter(holdfast_tests::Answer::is_ok)
+            remove(&cluster, left[1], gone).await.ok().filter(holdfast_tests::Response::is_ok)
         })
         .await;
         cluster.dismiss(gone);

@@ -14,10 +14,10 @@ fn blocks(text: &str, language: &str) -> String {
 
 /// Runs a script in an empty folder. Returns its standard output and its standard error.
 fn shell(script: &str, variables: &[(&str, &str)]) -> (String, String) {
-    let folder = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir().unwrap();
     let path = format!("{}:{}", holdfast().parent().unwrap().display(), std::env::var("PATH").unwrap());
     let mut command = Command::new("sh");
-    command.args(["-ec", script]).current_dir(&folder).env("PATH", path).env("HOLDFAST_TIMEOUT", "60s");
+    command.args(["-ec", script]).current_dir(&directory).env("PATH", path).env("HOLDFAST_TIMEOUT", "60s");
     let output = command.envs(variables.iter().copied()).output().unwrap();
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
     assert!(output.status.success(), "{stdout}{stderr}");

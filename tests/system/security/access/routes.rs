@@ -32,7 +32,7 @@ const EVERYTHING: &[Class] =
 const LISTED: &[Class] = &[WhoAmI, Known, Metrics, Release];
 
 /// Each permission, and the routes that it allows for the lock `a/1`.
-const RIGHTS: [(&str, &str, &[Class]); 7] = [
+const PERMISSIONS: [(&str, &str, &[Class]); 7] = [
     ("nothing", "", &[]),
     ("scraper", "metrics = true", &[Metrics]),
     ("reader", "read = ['a/*']", &[Known, Read, ReadAny]),
@@ -153,8 +153,10 @@ async fn the_permission_table_has_every_openapi_route() {
 
 #[tokio::test]
 async fn each_permission_allows_its_routes_and_no_others() {
-    let secured = Secured::with_text(&RIGHTS.map(|(name, rights, _)| section(name, rights)).concat()).await;
-    for (name, _, classes) in RIGHTS {
+    let secured =
+        Secured::with_text(&PERMISSIONS.map(|(name, permissions, _)| section(name, permissions)).concat())
+            .await;
+    for (name, _, classes) in PERMISSIONS {
         let allowed = [LISTED, classes].concat();
         check(&format!("certificate {name}"), &secured.certificate(name), &allowed, 403).await;
         check(&format!("key {name}"), &secured.key(name), &allowed, 403).await;
@@ -173,8 +175,8 @@ async fn anonymous_callers_are_unrestricted_until_a_policy_is_enforced() {
     secured.apply("enforce = false").await;
     check("not enforced", &secured.plain(), EVERYTHING, 401).await;
     secured.audited(json!({"event": "would be refused", "would_be": "unauthenticated", "answer": "ok", "lock": "a/1"})).await;
-    for (name, rights, classes) in RIGHTS {
-        secured.apply(&format!("[anybody]\n{rights}")).await;
+    for (name, permissions, classes) in PERMISSIONS {
+        secured.apply(&format!("[anybody]\n{permissions}")).await;
         check(name, &secured.plain(), &[&[WhoAmI], classes].concat(), 401).await;
     }
 }

@@ -15,7 +15,7 @@ pub(crate) struct Secured {
     pub(crate) cluster: Cluster,
     /// An operator, at node 1.
     pub(crate) olga: Caller,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Secured {
@@ -27,8 +27,8 @@ impl Secured {
     }
 
     pub(crate) async fn start(mut setup: Setup, args: &[&str]) -> Self {
-        let folder = TempDir::new().unwrap();
-        let path = |name: &str| folder.path().join(name);
+        let directory = TempDir::new().unwrap();
+        let path = |name: &str| directory.path().join(name);
         setup.args.extend(
             ["--certs", path("node").to_str().unwrap()].iter().chain(args).map(|arg| (*arg).to_owned()),
         );
@@ -43,21 +43,24 @@ impl Secured {
         for id in cluster.ids() {
             let olga = olga.at(&cluster, id);
             eventually(PATIENCE, "the node is ready", async || {
-                olga.send("GET", "/readyz", Value::Null).await.ok().filter(|answer| answer.status() == 200)
+                olga.send("GET", "/readyz", Value::Null)
+                    .await
+                    .ok()
+                    .filter(|response| response.status() == 200)
             })
             .await;
         }
-        Self { cluster, olga, folder }
+        Self { cluster, olga, directory }
     }
 
     /// Returns the certificate directory for `name`, issuing a client certificate if there is none yet.
     pub(crate) fn certs(&self, name: &str) -> PathBuf {
-        let folder = self.folder.path().join(name);
-        if !folder.exists() {
+        let directory = self.directory.path().join(name);
+        if !directory.exists() {
             let ca = Authority::open(&self.certs("ca")).unwrap();
-            ca.issue(&Subject::client(name).unwrap(), Validity::days(90), &folder).unwrap();
+            ca.issue(&Subject::client(name).unwrap(), Validity::days(90), &directory).unwrap();
         }
-        folder
+        directory
     }
 
     pub(crate) fn certificate(&self, name: &str) -> Caller {
@@ -127,8 +130,8 @@ pub(crate) fn key(name: &str) -> ApiKey {
 }
 
 /// An access policy section that matches this name's certificate and API key.
-pub(crate) fn section(name: &str, rights: &str) -> String {
-    format!("[{name}]\ncertificates = ['{name}']\nkeys = ['{}']\n{rights}\n", key(name).hash())
+pub(crate) fn section(name: &str, permissions: &str) -> String {
+    format!("[{name}]\ncertificates = ['{name}']\nkeys = ['{}']\n{permissions}\n", key(name).hash())
 }
 
 #[derive(Clone)]

@@ -129,9 +129,9 @@ async fn a_node_without_the_issuers_keys_asks_for_a_retry_and_serves_other_calle
     let mut issuer = Issuer::start().await;
     issuer.go_away();
     let secured = Secured::with_text(&(issuer.section("ci", HOLD) + &section("billing", HOLD))).await;
-    let answer =
+    let response =
         secured.bearer(&issuer.token("ci:main", HOUR_S)).send("GET", "/v1/locks/jobs", Value::Null).await;
-    assert_eq!(answer.unwrap().status(), 503);
+    assert_eq!(response.unwrap().status(), 503);
     metric_becomes(&secured, "holdfast_issuer_unreachable", 1).await;
     let readiness = secured.olga.get("/readyz?verbose&format=text").await.text;
     assert!(readiness.contains("[!] issuers") && readiness.contains(&issuer.url), "{readiness}");
@@ -157,8 +157,8 @@ async fn a_node_that_cannot_fetch_a_rotated_key_asks_for_a_retry() {
 
 #[tokio::test]
 async fn a_key_file_is_read_again_and_a_broken_one_changes_nothing() {
-    let (folder, [old, new]) = (TempDir::new().unwrap(), ["old", "new"].map(SigningKey::new));
-    let file = folder.path().join("keys.json");
+    let (directory, [old, new]) = (TempDir::new().unwrap(), ["old", "new"].map(SigningKey::new));
+    let file = directory.path().join("keys.json");
     fs::write(&file, format!("\u{feff}{}\r\n", key_set(&[&old]))).unwrap();
     let secured =
         Secured::start(Setup::nodes(1), &["--issuers", &format!("offline keys={}", file.display())]).await;
@@ -192,9 +192,9 @@ async fn a_basic_auth_password_is_used_only_if_it_is_a_token_for_this_cluster() 
 
 #[tokio::test]
 async fn holders_and_waiters_outlive_their_first_identity_token_and_a_stream_does_not() {
-    let (issuer, folder) = (Issuer::start().await, TempDir::new().unwrap());
+    let (issuer, directory) = (Issuer::start().await, TempDir::new().unwrap());
     let secured = Secured::with_text(&issuer.section("ci", HOLD)).await;
-    let (file, first) = (folder.path().join("token"), issuer.token("ci:main", SHORT_S));
+    let (file, first) = (directory.path().join("token"), issuer.token("ci:main", SHORT_S));
     fs::write(&file, &first).unwrap();
     let lock = |command: &str| {
         let mut program = Command::new(holdfast());

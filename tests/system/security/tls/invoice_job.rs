@@ -30,7 +30,7 @@ impl Run {
             .args(["run-once", "--lock", LOCK, "--certs=billing", "--db=invoices.db", "--work=10ms"])
             .args([format!("--ttl={TTL:?}"), format!("--customers={CUSTOMERS}")])
             .args(["--endpoints", &machines.nodes().iter().map(https).collect::<Vec<_>>().join(",")])
-            .current_dir(machines.cluster.folder())
+            .current_dir(machines.cluster.directory())
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
@@ -44,8 +44,8 @@ impl Run {
     /// The fence of the lock's holder.
     async fn holder(&self) -> Option<u64> {
         let client = self.machines.client(self.machines.cluster.node(1));
-        let answer = async || client.lock(LOCK).await.ok().filter(|answer| !answer.is_unanswered());
-        eventually(PATIENCE, "the cluster answers", answer).await.ok().held_fence()
+        let response = async || client.lock(LOCK).await.ok().filter(|response| !response.has_no_outcome());
+        eventually(PATIENCE, "the cluster answers", response).await.ok().held_fence()
     }
 
     /// Checks after a step that the job still renews its lock, and that each node reports `count` revoked certificates and
@@ -53,8 +53,8 @@ impl Run {
     async fn check(&self, step: &str, count: usize, revoked: &[&str]) {
         let_pass(TTL / 3).await;
         self.machines.all_show(&format!("holdfast_certificates_revoked {count}")).await;
-        for folder in revoked {
-            self.machines.all_refuse(folder, "revoked");
+        for directory in revoked {
+            self.machines.all_refuse(directory, "revoked");
         }
         assert_eq!(self.holder().await, Some(self.fence), "{step}");
     }
@@ -73,7 +73,7 @@ async fn the_invoice_job_keeps_its_lock_through_revocations_and_a_new_ca() {
     for name in ["left", "second", "other"] {
         certs.ok(&format!("certs client {name}"));
     }
-    machines.save_folders("older");
+    machines.save_directories("older");
 
     certs.ok("certs revoke left");
     machines.copy_files(".", &["revoked.crl"]);
@@ -85,14 +85,14 @@ async fn the_invoice_job_keeps_its_lock_through_revocations_and_a_new_ca() {
     machines.copy_files(".", &["revoked.crl"]);
     machines.all_show("holdfast_certificates_revoked 3").await;
     certs.ok("certs renew .");
-    machines.copy_folders(".");
+    machines.copy_directories(".");
     run.check("renewed folders", 3, &["left", "second"]).await;
     machines.all_show("holdfast_certificate_reload_failed 0").await;
 
-    machines.copy_folders("older");
+    machines.copy_directories("older");
     machines.all_show("holdfast_certificate_reload_failed 1").await;
     run.check("older folders", 3, &["left", "second"]).await;
-    machines.copy_folders(".");
+    machines.copy_directories(".");
 
     certs.ok("certs ca --ca new");
     shell(&["cp new/ca.crt new.crt && cat ca.crt >> new/ca.crt", "cat revoked.crl >> new/revoked.crl"]);
@@ -101,7 +101,7 @@ async fn the_invoice_job_keeps_its_lock_through_revocations_and_a_new_ca() {
 
     copy(&certs.path("other"), &ALL_FILES, &certs.path("older/other"));
     certs.ok("certs renew . --all --ca new");
-    machines.copy_folders(".");
+    machines.copy_directories(".");
     run.check("step 2 of the CA change", 3, &["left", "second"]).await;
 
     certs.ok("certs revoke other --ca new");

@@ -11,7 +11,7 @@ use crate::storage::backups::error_of;
 /// The files of a certificate folder.
 pub(super) const ALL_FILES: [&str; 4] = ["ca.crt", "revoked.crl", "tls.key", "tls.crt"];
 /// The folders that the machines have copies of.
-const FOLDERS: [&str; 4] = ["n1", "n2", "n3", "billing"];
+const DIRECTORIES: [&str; 4] = ["n1", "n2", "n3", "billing"];
 
 /// Three nodes, and the machine of the client `billing`.
 pub(super) struct Machines {
@@ -29,14 +29,14 @@ impl Machines {
             machines.certs.ok(&format!("certs node n{id} --host {}", node.addresses().client.ip()));
             let args = vec![
                 format!("--initial-cluster={}", members.join(",")),
-                format!("--certs={}", machines.folder(&format!("n{id}")).display()),
+                format!("--certs={}", machines.directory(&format!("n{id}")).display()),
                 "--election-timeout=3s".into(),
             ];
             let node = node.again(node.data_dir().to_owned(), args);
             machines.cluster.dismiss(id);
             machines.cluster.adopt(node);
         }
-        machines.copy_folders(".");
+        machines.copy_directories(".");
         machines.cluster.start_all();
         for node in machines.nodes() {
             machines.certs.ready(node).await;
@@ -49,32 +49,32 @@ impl Machines {
     }
 
     /// A machine's copy of a folder.
-    pub(super) fn folder(&self, name: &str) -> PathBuf {
-        self.cluster.folder().join(name)
+    pub(super) fn directory(&self, name: &str) -> PathBuf {
+        self.cluster.directory().join(name)
     }
 
     /// A new client that uses the `billing` machine's copy of its certificates.
     pub(super) fn client(&self, node: &Node) -> Client {
-        Client::with_certificates(https(node), &self.folder("billing"))
+        Client::with_certificates(https(node), &self.directory("billing"))
     }
 
     /// Copies files from a CA's folder to every machine.
     pub(super) fn copy_files(&self, from: &str, files: &[&str]) {
-        for name in FOLDERS {
-            copy(&self.certs.path(from), files, &self.folder(name));
+        for name in DIRECTORIES {
+            copy(&self.certs.path(from), files, &self.directory(name));
         }
     }
 
     /// Copies each folder in `parent` to its machine.
-    pub(super) fn copy_folders(&self, parent: &str) {
-        for name in FOLDERS {
-            copy(&self.certs.path(parent).join(name), &ALL_FILES, &self.folder(name));
+    pub(super) fn copy_directories(&self, parent: &str) {
+        for name in DIRECTORIES {
+            copy(&self.certs.path(parent).join(name), &ALL_FILES, &self.directory(name));
         }
     }
 
     /// Saves the folders as they are now in `parent`.
-    pub(super) fn save_folders(&self, parent: &str) {
-        for name in FOLDERS {
+    pub(super) fn save_directories(&self, parent: &str) {
+        for name in DIRECTORIES {
             copy(&self.certs.path(name), &ALL_FILES, &self.certs.path(parent).join(name));
         }
     }
@@ -88,12 +88,12 @@ impl Machines {
 
     /// Asserts that each node refuses the certificate in a folder with this TLS alert.
     #[track_caller]
-    pub(super) fn all_refuse(&self, folder: &str, alert: &str) {
-        let cas = self.folder("billing").join("ca.crt");
+    pub(super) fn all_refuse(&self, directory: &str, alert: &str) {
+        let cas = self.directory("billing").join("ca.crt");
         for node in self.nodes() {
             let line = format!("--cacert {} --http1.1 {}/v1/locks", cas.display(), https(node));
-            let output = curl(&self.certs, Some(folder), &line);
-            assert!(error_of(&output).contains(alert), "{folder} at node {}: {output:?}", node.id());
+            let output = curl(&self.certs, Some(directory), &line);
+            assert!(error_of(&output).contains(alert), "{directory} at node {}: {output:?}", node.id());
         }
     }
 }

@@ -29,8 +29,8 @@ async fn the_peer_port_refuses_every_certificate_but_a_valid_nodes() {
     let (node, olga) = (cluster.node(1), certs.client("olga", cluster.node(1)));
     let peer_port = format!("https://{}", node.addresses().peer);
     let refused = [Some("billing"), Some("olga"), Some("foreign"), Some("expired"), Some("stolen"), None];
-    for (count, folder) in (1..).zip(refused) {
-        assert!(!curl(&certs, folder, &peer_port).status.success());
+    for (count, directory) in (1..).zip(refused) {
+        assert!(!curl(&certs, directory, &peer_port).status.success());
         shows(&olga, "/metrics", &format!("holdfast_peer_refusals_total{{reason=\"tls\"}} {count}\n")).await;
     }
     node.wait_for_log("is not a node's").await;
@@ -38,8 +38,8 @@ async fn the_peer_port_refuses_every_certificate_but_a_valid_nodes() {
     curl(&certs, Some("node"), &peer_port);
     shows(&olga, "/metrics", "holdfast_peer_refusals_total{reason=\"garbage\"} 1\n").await;
 
-    for (folder, alert) in [("foreign", "unknown ca"), ("expired", "expired"), ("stolen", "revoked")] {
-        let output = curl(&certs, Some(folder), &format!("--http1.1 {}/livez", https(node)));
+    for (directory, alert) in [("foreign", "unknown ca"), ("expired", "expired"), ("stolen", "revoked")] {
+        let output = curl(&certs, Some(directory), &format!("--http1.1 {}/livez", https(node)));
         assert!(error_of(&output).contains(alert), "the client port says why: {output:?}");
     }
 }
@@ -91,13 +91,13 @@ async fn tls_waiters_are_granted_and_leave_on_disconnect() {
 
 /// Sends bytes in two parts, and returns the answer once the node has closed the connection.
 async fn exchange(address: SocketAddr, (first, rest): (&[u8], &[u8])) -> Vec<u8> {
-    let (mut stream, mut answer) = (TcpStream::connect(address).await.unwrap(), Vec::new());
+    let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), Vec::new());
     stream.set_nodelay(true).unwrap();
     // The node may reset the connection at any point.
     let _ = (stream.write_all(first).await, stream.write_all(rest).await, stream.shutdown().await);
     let _ =
-        tokio::time::timeout(PATIENCE, stream.read_to_end(&mut answer)).await.expect("the node closes it");
-    answer
+        tokio::time::timeout(PATIENCE, stream.read_to_end(&mut response)).await.expect("the node closes it");
+    response
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -124,8 +124,8 @@ async fn fuzzed_handshakes_are_refused_on_both_ports() {
             _ => bytes[at] = random.random(),
         }
         for address in [node.addresses().client, node.addresses().peer] {
-            let answer = exchange(address, bytes.split_at(random.random_range(0..=bytes.len()))).await;
-            assert!(!answer.starts_with(b"HTTP/1.1 2"), "{bytes:?}");
+            let response = exchange(address, bytes.split_at(random.random_range(0..=bytes.len()))).await;
+            assert!(!response.starts_with(b"HTTP/1.1 2"), "{bytes:?}");
         }
     }
     certs.client("billing", node).acquire(&Attempt::at("db")).await.unwrap().ok();

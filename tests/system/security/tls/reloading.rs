@@ -41,9 +41,9 @@ async fn ca_rotation_under_load_fails_no_call() {
         seen.wait_for(|rounds| *rounds >= goal).await.unwrap();
     };
     let trust = |cas: &[u8]| {
-        for folder in ["new", "billing", "node"] {
+        for directory in ["new", "billing", "node"] {
             fs::write(certs.path("staged"), cas).unwrap();
-            fs::rename(certs.path("staged"), certs.path(folder).join("ca.crt")).unwrap();
+            fs::rename(certs.path("staged"), certs.path(directory).join("ca.crt")).unwrap();
         }
     };
     certs.ok("certs ca --ca new");

@@ -4,7 +4,7 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_tests::{Answer, Attempt, NoAnswer, Node, PATIENCE, Setup, eventually};
+use holdfast_tests::{Attempt, NoResponse, Node, PATIENCE, Response, Setup, eventually};
 use holdfast_tls::Certificates;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -20,8 +20,8 @@ use crate::storage::backups::error_of;
 const CLOSED_WITHIN: Duration = Duration::from_secs(10);
 
 /// A connection that has made one call.
-async fn idle_connection(certs: &Certs, folder: &str, node: &Node) -> TlsStream<TcpStream> {
-    let mut config = Certificates::open(&certs.path(folder)).unwrap().client_config();
+async fn idle_connection(certs: &Certs, directory: &str, node: &Node) -> TlsStream<TcpStream> {
+    let mut config = Certificates::open(&certs.path(directory)).unwrap().client_config();
     config.alpn_protocols.clear();
     let address = node.addresses().client;
     let stream = TcpStream::connect(address).await.unwrap();
@@ -46,8 +46,8 @@ async fn a_revocation_closes_the_idle_connection_and_the_wait_of_that_certificat
     let (node, holder) = (cluster.node(1), Attempt::at("db").ttl_ms(600_000));
     let billing = certs.client("billing", node);
     billing.acquire(&holder).await.unwrap().ok();
-    let [revoked_wait, other_wait] = ["olga", "billing"].map(|folder| {
-        let client = certs.client(folder, node);
+    let [revoked_wait, other_wait] = ["olga", "billing"].map(|directory| {
+        let client = certs.client(directory, node);
         tokio::spawn(async move { client.acquire(&Attempt::at("db").wait_ms(300_000)).await })
     });
     let queue_has = async |len: usize| {
@@ -63,7 +63,7 @@ async fn a_revocation_closes_the_idle_connection_and_the_wait_of_that_certificat
     copy(&certs.path("."), &["revoked.crl"], &certs.path("node"));
     let closed = timeout(CLOSED_WITHIN, async { (revoked.read_u8().await, revoked_wait.await.unwrap()) });
     let (read, wait) = closed.await.expect("the node closes both connections");
-    assert!(read.is_err() && matches!(wait, Err(NoAnswer::Broken(_))), "{read:?}, {wait:?}");
+    assert!(read.is_err() && matches!(wait, Err(NoResponse::Broken(_))), "{read:?}, {wait:?}");
 
     assert_served(&mut other).await;
     queue_has(1).await;
@@ -87,7 +87,7 @@ async fn a_revoked_leader_loses_its_peer_connections_and_the_other_nodes_continu
     // The revoked node does not get the list.
     certs.ok(&format!("certs revoke n{leader}"));
     for id in &others {
-        copy(&certs.path("."), &["revoked.crl"], &machines.folder(&format!("n{id}")));
+        copy(&certs.path("."), &["revoked.crl"], &machines.directory(&format!("n{id}")));
     }
     for id in &others {
         let closed = async || (olga(*id).metric(&series).await? < 1.0).then_some(());
@@ -99,7 +99,7 @@ async fn a_revoked_leader_loses_its_peer_connections_and_the_other_nodes_continu
     let granted = async || olga(others[0]).acquire(&attempt).await.ok()?.is_ok().then_some(());
     eventually(PATIENCE, "the other nodes grant a lock", granted).await;
     let revoked = machines.client(cluster.node(leader)).acquire(&Attempt::at("other")).await;
-    assert!(!revoked.as_ref().is_ok_and(Answer::is_ok), "{revoked:?}");
+    assert!(!revoked.as_ref().is_ok_and(Response::is_ok), "{revoked:?}");
 }
 
 /// Earlier releases of `holdfast certs` wrote a CA's list only at its first revocation.
@@ -108,8 +108,8 @@ async fn certificate_directories_without_a_revocation_list_keep_working() {
     let certs = Certs::new();
     let cluster = Setup { args: certs.args("only"), ..Setup::nodes(1) }.make();
     certs.issue_node_certificate(&cluster);
-    for folder in [".", "node", "billing", "olga"] {
-        fs::remove_file(certs.path(folder).join("revoked.crl")).unwrap();
+    for directory in [".", "node", "billing", "olga"] {
+        fs::remove_file(certs.path(directory).join("revoked.crl")).unwrap();
     }
     let node = cluster.node(1);
     node.start();
@@ -137,8 +137,8 @@ async fn certificate_directories_with_a_list_only_for_the_old_ca_keep_working() 
         ["revoked.crl", "ca.crt", "new/ca.crt"].map(|name| fs::read(certs.path(name)).unwrap());
     fs::write(certs.path("new/ca.crt"), [new_ca, old_ca].concat()).unwrap();
     certs.ok("certs renew . --all --ca new");
-    for folder in [".", "node", "billing", "olga", "left"] {
-        fs::write(certs.path(folder).join("revoked.crl"), &old_list).unwrap();
+    for directory in [".", "node", "billing", "olga", "left"] {
+        fs::write(certs.path(directory).join("revoked.crl"), &old_list).unwrap();
     }
     fs::remove_file(certs.path("new/revoked.crl")).unwrap();
     copy(&certs.path("new"), &["ca.crt"], &certs.path("."));
@@ -161,7 +161,7 @@ async fn certificate_directories_with_a_list_only_for_the_old_ca_keep_working() 
 }
 
 #[track_caller]
-fn assert_revoked(certs: &Certs, folder: &str, node: &Node) {
-    let output = curl(certs, Some(folder), &format!("--http1.1 {}/livez", https(node)));
-    assert!(error_of(&output).contains("revoked"), "{folder}: {output:?}");
+fn assert_revoked(certs: &Certs, directory: &str, node: &Node) {
+    let output = curl(certs, Some(directory), &format!("--http1.1 {}/livez", https(node)));
+    assert!(error_of(&output).contains("revoked"), "{directory}: {output:?}");
 }

@@ -89,6 +89,6 @@ async fn switching_to_tls_under_load_keeps_the_history_correct() {
     certs.ok("check plain.jsonl");
     certs.ok("check tls.jsonl");
     assert_eq!(cluster.client(1).renew(&held).await.unwrap().code(), "tls_required");
-    let renewed = async || olga.renew(&held).await.ok().filter(|answer| !answer.is_unanswered());
+    let renewed = async || olga.renew(&held).await.ok().filter(|response| !response.has_no_outcome());
     assert_eq!(eventually(PATIENCE, "the renewal is answered", renewed).await.ok().fence(), fence);
 }

@@ -32,24 +32,24 @@ pub(super) struct Browser {
     driver: Child,
     client: Client,
     session: String,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl Browser {
     pub(super) async fn open(url: &str) -> Self {
-        let folder = TempDir::new().unwrap();
+        let directory = TempDir::new().unwrap();
         // With port 0 the driver picks a port that is free for IPv6, and exits if IPv4 uses it.
         let address = test_support::reserve_port(Ipv4Addr::LOCALHOST);
         let driver = Command::new("chromedriver")
             .arg(format!("--port={}", address.port()))
-            .envs([("TMPDIR", folder.path()), ("HOME", folder.path())])
+            .envs([("TMPDIR", directory.path()), ("HOME", directory.path())])
             .process_group(0)
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .expect("chromium-driver is installed, as scripts/install-deps does it");
         let client = Client::new(format!("http://{address}"));
-        let mut browser = Self { driver, client, session: "/session".into(), _folder: folder };
+        let mut browser = Self { driver, client, session: "/session".into(), _directory: directory };
         eventually(PATIENCE, "chromedriver listens", async || browser.client.get("/status").await.ok()).await;
         let wanted = json!({"acceptInsecureCerts": true, "goog:chromeOptions": {"args": ARGUMENTS},
             "goog:loggingPrefs": {"browser": "ALL"}});

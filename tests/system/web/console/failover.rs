@@ -9,8 +9,8 @@ use super::{END_HOLD, attempt, three_nodes};
 async fn members_know_each_other(cluster: &Cluster) {
     for node in cluster.nodes() {
         eventually(PATIENCE, "the content policy names all members", async || {
-            let answer = node.client().get("/ui").await.ok()?;
-            let policy = answer.headers["content-security-policy"].to_str().unwrap();
+            let response = node.client().get("/ui").await.ok()?;
+            let policy = response.headers["content-security-policy"].to_str().unwrap();
             cluster.nodes().iter().all(|member| policy.contains(member.client().url())).then_some(())
         })
         .await;

@@ -13,7 +13,7 @@ use crate::observability::overview::typed;
 use crate::observability::prometheus::{self, Prometheus};
 
 /// The directory of a Python that has the Redis libraries installed.
-const PYTHON_FOLDER: &str = "/opt/holdfast-redis-clients/python/bin";
+const PYTHON_DIRECTORY: &str = "/opt/holdfast-redis-clients/python/bin";
 const LEAKED: &str = "lock:monthly-report";
 
 struct Scene {
@@ -26,7 +26,7 @@ impl Scene {
     fn start() -> Self {
         let mut command = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/demo"));
         command.args(["console", "--binary"]).arg(holdfast());
-        command.env("PATH", format!("{PYTHON_FOLDER}:{}", std::env::var("PATH").unwrap()));
+        command.env("PATH", format!("{PYTHON_DIRECTORY}:{}", std::env::var("PATH").unwrap()));
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let first = lines.next().expect("the scene starts").unwrap();
@@ -76,7 +76,7 @@ async fn firing(prometheus: &Prometheus, names: &str, count: u32) {
 async fn every_view_and_alert_is_accurate_at_each_fault_of_the_scenario() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     if !prometheus::is_installed()
-        || !test_support::require(Path::new(PYTHON_FOLDER).exists(), "the Redis clients")
+        || !test_support::require(Path::new(PYTHON_DIRECTORY).exists(), "the Redis clients")
     {
         return;
     }

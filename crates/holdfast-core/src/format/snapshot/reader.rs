@@ -69,7 +69,7 @@ impl SnapshotReader {
             Record::Lock(name, lock) => self.take_lock(name, lock, Vec::new())?,
             Record::LockWithSlots(name, lock, slots) => self.take_lock(name, lock, slots)?,
             Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
-            Record::Many(key, many) => drop(body.many.insert(key, many)),
+            Record::MultiLock(key, many) => drop(body.many.insert(key, many)),
             Record::Session(id, session) => drop(body.sessions.insert(id, session)),
             Record::EndedSession(id, ended) => drop(body.ended_sessions.insert(id, ended)),
             Record::Event(event) => body.events.push_back(event),
@@ -121,8 +121,8 @@ impl SnapshotReader {
             return Err(SnapshotError::Malformed);
         }
         Arc::make_mut(&mut entry).extras = extras;
-        if let Some(take) = &mut Arc::make_mut(&mut entry).take {
-            self.owners.intern(&mut take.owner);
+        if let Some(redis_lock) = &mut Arc::make_mut(&mut entry).redis_lock {
+            self.owners.intern(&mut redis_lock.owner);
         }
         if_planted!(KeyTtlLostInSnapshot, Arc::make_mut(&mut entry).lease = None);
         self.keys.put(key, Some(entry));

@@ -6,7 +6,7 @@ use crate::callers::Callers;
 use crate::events::history::EventHistory;
 use crate::keys::space::KeySpace;
 use crate::locks::lock::Lock;
-use crate::locks::many::ManyIndex;
+use crate::locks::many::MultiLockIndex;
 use crate::locks::tombstone::Tombstones;
 use crate::planted::if_planted;
 use crate::rules::planted_bugs::lose_lock_state;
@@ -17,7 +17,7 @@ use crate::values::version::ClusterVersion;
 
 /// None if the records contradict each other.
 pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<LockTable> {
-    let many = ManyIndex::restore(body.many);
+    let many = MultiLockIndex::restore(body.many);
     let mut sessions = Sessions::restore(body.sessions, body.ended_sessions);
     sessions.forced = body.forced;
     let are_known = body.locks.iter().all(|(name, lock)| sessions.restore_contents(name, lock));
@@ -71,8 +71,8 @@ impl LockTable {
         for (key, entry) in &self.keys.entries {
             self.callers.count_by_name(entry.caller(), |usage| usage.key_bytes += entry.cost(key));
         }
-        for take in self.keys.takes_from("") {
-            self.callers.count(take.owner, |usage| usage.holds += 1);
+        for redis_lock in self.keys.redis_locks_from("") {
+            self.callers.count(redis_lock.owner, |usage| usage.holds += 1);
         }
     }
 

@@ -61,7 +61,7 @@ fn op(step: &Step, sessions: &[SessionId]) -> Op {
 fn lived(steps: &[Step]) -> LockTable {
     let mut table = LockTable::default();
     let storage = StorageId(7);
-    let born = vec![Op::Found { cluster: ClusterId(1) }, Op::Register { node: 1, storage }];
+    let born = vec![Op::InitClusterId { cluster: ClusterId(1) }, Op::Register { node: 1, storage }];
     table.apply(&Batch { now: ClusterTime(0), ops: born });
     for step in steps {
         let sessions: Vec<_> = table.sessions.live().keys().copied().collect();
@@ -147,7 +147,7 @@ proptest! {
             prop_assert!(new.locks.values().all(|lock| lock.holders.is_empty()));
         }
         let mut later: Vec<_> = steps.iter().rev().map(|step| op(step, &[])).collect();
-        later.push(Op::Reopen { unix_ms: 9_000 });
+        later.push(Op::AdvanceFences { unix_ms: 9_000 });
         for now in [new.now, new.now.after(250), new.now.after(90_000)] {
             let batch = Batch { now, ops: later.clone() };
             let (one, two) = (new.apply(&batch), other.apply(&batch));

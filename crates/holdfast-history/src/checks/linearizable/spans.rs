@@ -50,7 +50,7 @@ impl<'a, 'b> Spans<'a, 'b> {
             .map(|hold| Span { from: (hold.sure_until.0, Some(hold.sure_until.1)), until: NEVER });
         let mut spans = Self { lock, grants: grants.collect(), ends: ends.collect() };
         spans.narrow_grants();
-        spans.narrow_ends_by_answers();
+        spans.narrow_ends_by_responses();
         spans.narrow_ends_by_reads();
         spans.narrow_ends_by_grants();
         spans
@@ -78,7 +78,7 @@ impl<'a, 'b> Spans<'a, 'b> {
         }
     }
 
-    fn narrow_ends_by_answers(&mut self) {
+    fn narrow_ends_by_responses(&mut self) {
         for fact in &self.lock.facts {
             let place = match fact.what {
                 Observed::Ended(place) => place,

@@ -36,19 +36,19 @@ impl<R: Runtime> AcquireCall<R> {
 impl<R: Runtime> Components<R> {
     async fn claim_once(&self, call: &ClaimCall) -> ClaimReply {
         match self.consensus.leadership.leader() {
-            Leader::Me(_) => self.answer_claim(call).await,
+            Leader::Me(_) => self.handle_claim(call).await,
             Leader::Other(leader) => {
                 let body = messages::encode(call);
                 let lane = PeerLane::Forward;
-                let answer = self.transport.call(&leader, lane, CallKind::Claim, body, CLAIM_TIMEOUT).await;
-                answer.ok().and_then(|bytes| messages::decode(&bytes)).unwrap_or(ClaimReply::NotLeader)
+                let response = self.transport.call(&leader, lane, CallKind::Claim, body, CLAIM_TIMEOUT).await;
+                response.ok().and_then(|bytes| messages::decode(&bytes)).unwrap_or(ClaimReply::NotLeader)
             }
             Leader::Nobody(_) => ClaimReply::NotLeader,
         }
     }
 
     /// Confirms or refuses a grant from the queue. See [`crate::apply::claims`].
-    pub(crate) async fn answer_claim(&self, call: &ClaimCall) -> ClaimReply {
+    pub(crate) async fn handle_claim(&self, call: &ClaimCall) -> ClaimReply {
         let Some(leading) = self.consensus.leadership.leading() else { return ClaimReply::NotLeader };
         if self.other_clusters.check_grants().is_err() {
             return ClaimReply::NotLeader; // The waiter asks again.

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use holdfast_core::{AttemptKey, AttemptState, LockName, LockTable, Op, Origin, Place, Wait};
+use holdfast_core::{AttemptKey, AttemptRef, AttemptState, LockName, LockTable, Op, Origin, Wait};
 use openraft_rt::{Instant as _, Select2};
 
 use crate::apply::waiters::Notices;
-use crate::propose::error::{CallFailure, Unanswered};
+use crate::propose::error::{CallFailure, RequestError};
 use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
 use crate::runtime::settings::CALL_TIMEOUT;
@@ -78,7 +78,7 @@ impl<R: Runtime> AcquireCall<R> {
     /// A multi-lock attempt is tracked by its first lock.
     pub(super) fn begin(
         inner: Arc<Components<R>>,
-        Place { lock, key }: Place,
+        AttemptRef { lock, key }: AttemptRef,
         wait: Wait,
     ) -> (Self, Option<Notices>) {
         let call = inner.next_call.fetch_add(1, Ordering::Relaxed);
@@ -91,7 +91,7 @@ impl<R: Runtime> AcquireCall<R> {
 
     /// Runs a part of the call until it ends, the deadline passes, or the node drains. `work` is pinned by the caller,
     /// because an async function stores an argument twice.
-    pub(super) async fn in_time<T>(
+    pub(super) async fn with_deadline<T>(
         &self,
         work: Pin<&mut (impl Future<Output = Result<T, CallFailure>> + Send)>,
     ) -> Result<T, CallFailure> {
@@ -106,14 +106,14 @@ impl<R: Runtime> AcquireCall<R> {
             Ok(Select2::Second(())) => "this node is shutting down",
             Err(_) => "timed out waiting for a response",
         };
-        Err(Unanswered::UnknownOutcome(why.into()).into())
+        Err(RequestError::UnknownOutcome(why.into()).into())
     }
 
     /// Waits until this node has applied every write that the leader has acknowledged.
-    pub(super) async fn catch_up(&self) -> Result<(), Unanswered> {
+    pub(super) async fn catch_up(&self) -> Result<(), RequestError> {
         // Boxed, to keep the future of a waiting call small.
         let is_current = Box::pin(self.inner.read_now()).await;
-        is_current.map(drop).map_err(|_| Unanswered::UnknownOutcome("this node has lost its leader".into()))
+        is_current.map(drop).map_err(|_| RequestError::UnknownOutcome("this node has lost its leader".into()))
     }
 
     /// Whether the attempt is queued or holds the lock, as far as this node knows.

@@ -4,20 +4,22 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use holdfast_core::{Acquire, AcquireMany, AcquireWithOptions, Answer, Grant, ManyGrant, Op, Place, Share};
+use holdfast_core::{
+    Acquire, AcquireMany, AcquireWithOptions, AttemptRef, CommandOutput, Grant, ManyGrant, Op, Share,
+};
 
 use super::delivery::{AcquireCall, Delivery, Undelivered as _};
 use super::target::{OneLock, Target};
 use super::wait::wait_in_queue;
 use crate::apply::waiters::Notices;
 use crate::propose::error::CallFailure;
-use crate::propose::queue::{Mode, Reply};
+use crate::propose::queue::{Mode, ProposalResult};
 use crate::requests::calls::{Attempt, ManyAttempt, WaitOutcome};
 use crate::requests::components::Components;
 use crate::runtime::env::Runtime;
 
 /// The state of an acquire after its command is committed.
-pub enum Started<G = Grant> {
+pub enum AcquireState<G = Grant> {
     /// The attempt holds all requested locks.
     Granted(G, Delivery),
     /// The attempt is waiting in the queue.
@@ -27,7 +29,7 @@ pub enum Started<G = Grant> {
 /// A future for the result of a queued acquire. Dropping it leaves the queue.
 pub type Waiting<G> = BoxFuture<'static, Result<(WaitOutcome<G>, Delivery), CallFailure>>;
 
-impl<G> Started<G> {
+impl<G> AcquireState<G> {
     /// Waits for the end of the call.
     pub(crate) async fn finish(self) -> Result<(WaitOutcome<G>, Delivery), CallFailure> {
         match self {
@@ -40,10 +42,10 @@ impl<G> Started<G> {
 pub(crate) async fn start_one<R: Runtime>(
     inner: Arc<Components<R>>,
     attempt: Attempt,
-) -> Result<Started, CallFailure> {
+) -> Result<AcquireState, CallFailure> {
     inner.check_serving()?;
     inner.check_may_add_state()?;
-    let place = Place { lock: attempt.lock.clone(), key: attempt.key };
+    let place = AttemptRef { lock: attempt.lock.clone(), key: attempt.key };
     let (call, notices) = AcquireCall::begin(inner, place, attempt.wait);
     let op = command_of(attempt, &call);
     start(call, &op, notices, OneLock).await
@@ -74,7 +76,7 @@ fn command_of<R: Runtime>(attempt: Attempt, call: &AcquireCall<R>) -> Op {
 pub(crate) async fn start_many<R: Runtime>(
     inner: Arc<Components<R>>,
     attempt: ManyAttempt,
-) -> Result<Started<ManyGrant>, CallFailure> {
+) -> Result<AcquireState<ManyGrant>, CallFailure> {
     inner.check_serving()?;
     inner.check_may_add_state()?;
     let ManyAttempt { key, items, owner, ttl, wait, caller } = attempt;
@@ -91,19 +93,19 @@ async fn start<R: Runtime, T: Target>(
     op: &Op,
     notices: Option<Notices>,
     target: T,
-) -> Result<Started<T::Grant>, CallFailure> {
-    let proposed = call.in_time(pin!(propose(&call, op))).await;
+) -> Result<AcquireState<T::Grant>, CallFailure> {
+    let proposed = call.with_deadline(pin!(propose(&call, op))).await;
     // A rejected call holds nothing. An unanswered one is retried with the same token.
-    let (answer, is_repeated) = proposed.inspect_err(|_| call.disarm())?;
-    let (Answer::Queued { .. }, Some(notices)) = (&answer, notices) else {
+    let (response, is_repeated) = proposed.inspect_err(|_| call.disarm())?;
+    let (CommandOutput::Queued { .. }, Some(notices)) = (&response, notices) else {
         if call.may_wait {
-            call.inner.effects.waiters.mark_answered(call.origin.call);
+            call.inner.effects.waiters.mark_finished(call.origin.call);
         }
-        let grant = T::grant_in(answer).expect("an acquire that is not queued is granted or rejected");
-        return Ok(Started::Granted(grant, call.into_delivery()));
+        let grant = T::grant_in(response).expect("an acquire that is not queued is granted or rejected");
+        return Ok(AcquireState::Granted(grant, call.into_delivery()));
     };
-    Ok(Started::Queued(Box::pin(async move {
-        let result = call.in_time(pin!(wait_in_queue(&call, notices, is_repeated))).await;
+    Ok(AcquireState::Queued(Box::pin(async move {
+        let result = call.with_deadline(pin!(wait_in_queue(&call, notices, is_repeated))).await;
         if !matches!(result, Ok(WaitOutcome::Granted(_))) {
             call.disarm();
         }
@@ -114,14 +116,14 @@ async fn start<R: Runtime, T: Target>(
 }
 
 /// Returns the answer, and whether the command was proposed more than once.
-async fn propose<R: Runtime>(call: &AcquireCall<R>, op: &Op) -> Result<(Answer, bool), CallFailure> {
+async fn propose<R: Runtime>(call: &AcquireCall<R>, op: &Op) -> Result<(CommandOutput, bool), CallFailure> {
     let mode = if call.inner.will_only_queue(op) { Mode::Linger } else { Mode::Immediate };
-    let Reply { outcome, is_repeated, .. } = call.inner.admit_and_propose(op, mode).await?;
+    let ProposalResult { outcome, is_repeated, .. } = call.inner.admit_and_propose(op, mode).await?;
     let decided = outcome?;
-    let answer = decided?;
-    if is_repeated && matches!(answer, Answer::Queued { .. }) {
+    let response = decided?;
+    if is_repeated && matches!(response, CommandOutput::Queued { .. }) {
         // An earlier proposal's wait may have ended. Apply the latest proposal to see that the attempt is still queued.
         call.catch_up().await?;
     }
-    Ok((answer, is_repeated))
+    Ok((response, is_repeated))
 }

@@ -1,6 +1,8 @@
 //! The differences between single-lock and multi-lock acquires.
 
-use holdfast_core::{Answer, AttemptState, Cause, Grant, Item, LockList, LockTable, ManyGrant, Rejection};
+use holdfast_core::{
+    AttemptState, Cause, CommandOutput, Grant, Item, LockList, LockTable, ManyGrant, Rejection,
+};
 
 use crate::requests::calls::WaitOutcome;
 
@@ -9,7 +11,7 @@ pub(super) trait Target: Send + 'static {
     type Grant;
 
     /// The grant in the answer to the command, if it has one.
-    fn grant_in(answer: Answer) -> Option<Self::Grant>;
+    fn grant_in(response: CommandOutput) -> Option<Self::Grant>;
 
     /// Completes the outcome of a wait, which is about the first lock only.
     fn complete(&self, table: &LockTable, of_first: WaitOutcome) -> WaitOutcome<Self::Grant>;
@@ -20,8 +22,8 @@ pub(super) struct OneLock;
 impl Target for OneLock {
     type Grant = Grant;
 
-    fn grant_in(answer: Answer) -> Option<Grant> {
-        let Answer::Granted(grant) = answer else { return None };
+    fn grant_in(response: CommandOutput) -> Option<Grant> {
+        let CommandOutput::Granted(grant) = response else { return None };
         Some(grant)
     }
 
@@ -33,8 +35,8 @@ impl Target for OneLock {
 impl Target for LockList<Item> {
     type Grant = ManyGrant;
 
-    fn grant_in(answer: Answer) -> Option<ManyGrant> {
-        let Answer::GrantedMany(grant) = answer else { return None };
+    fn grant_in(response: CommandOutput) -> Option<ManyGrant> {
+        let CommandOutput::GrantedMany(grant) = response else { return None };
         Some(grant)
     }
 

@@ -9,7 +9,7 @@ use openraft_rt::{Instant as _, Select2};
 use super::delivery::AcquireCall;
 use crate::apply::waiters::{Notice, Notices};
 use crate::network::messages::ClaimReply;
-use crate::propose::error::{CallFailure, Unanswered};
+use crate::propose::error::{CallFailure, RequestError};
 use crate::raft::listener::Position;
 use crate::requests::calls::WaitOutcome;
 use crate::runtime::env::Runtime;
@@ -37,7 +37,7 @@ pub(super) async fn wait_in_queue<R: Runtime>(
 ) -> Result<WaitOutcome, CallFailure> {
     let mut notice = next_notice::<R>(&mut notices).await;
     loop {
-        let step = match *notice.ok_or(Unanswered::Closing)? {
+        let step = match *notice.ok_or(RequestError::Closing)? {
             Notice::Left(_) | Notice::Ended(_) if may_be_stale && call.is_in_table() => Step::Waiting,
             notice => on_notice(notice),
         };
@@ -46,12 +46,12 @@ pub(super) async fn wait_in_queue<R: Runtime>(
             Step::Waiting => next_notice::<R>(&mut notices).await,
             Step::Move => {
                 let why = "this node's disk is hung, so retry on another node";
-                return Err(Unanswered::UnknownOutcome(why.into()).into());
+                return Err(RequestError::UnknownOutcome(why.into()).into());
             }
             Step::Recheck => {
                 call.catch_up().await?;
                 if !call.is_in_table() {
-                    return Err(Unanswered::UnknownOutcome(
+                    return Err(RequestError::UnknownOutcome(
                         "this node fell behind and missed the result of the wait".into(),
                     )
                     .into());

@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_core::keys::{KEY_BYTES_DEFAULT, Refusal};
 use holdfast_core::{Caller, Owner};
 
-use crate::propose::error::{CallFailure, Unanswered};
+use crate::propose::error::{CallFailure, RequestError};
 use crate::requests::replica::Replica;
 use crate::runtime::env::{NodeId, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
@@ -71,14 +71,16 @@ impl TransactFailure {
         matches!(
             self,
             Self::Refused(_)
-                | Self::Failed(CallFailure::Rejected(_) | CallFailure::Unanswered(Unanswered::NoSpace(_)))
+                | Self::Failed(
+                    CallFailure::Rejected(_) | CallFailure::RequestError(RequestError::NoSpace(_))
+                )
         )
     }
 }
 
-impl From<Unanswered> for TransactFailure {
-    fn from(unanswered: Unanswered) -> Self {
-        Self::Failed(unanswered.into())
+impl From<RequestError> for TransactFailure {
+    fn from(request_error: RequestError) -> Self {
+        Self::Failed(request_error.into())
     }
 }
 

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
-use crate::requests::keys::turns::Turns;
+use crate::requests::keys::key_queues::KeyQueues;
 
 #[derive(Default)]
 pub(crate) struct KeyCalls {
-    pub(crate) turns: Turns,
+    pub(crate) key_queues: KeyQueues,
     last_number: AtomicU64,
     /// The numbers of the transactions whose verdict a call waits for.
     awaited: Mutex<BTreeSet<u64>>,

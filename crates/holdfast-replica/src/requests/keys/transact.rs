@@ -4,7 +4,7 @@
 //! proposed as a transaction, which commits only if the keys that it read are unchanged. A read-only draft is validated
 //! against a read index instead. In both cases, the commands run again if the draft was out of date.
 //!
-//! Two mechanisms limit these retries. Writers of the same key on one node queue behind each other (`turns`), and a
+//! Two mechanisms limit these retries. Writers of the same key on one node queue behind each other (`key_queues`), and a
 //! transaction that conflicts can reserve its keys for its next run.
 
 use std::pin::pin;
@@ -15,18 +15,18 @@ use holdfast_core::keys::{
     Author, CallId, Draft, Proposal, RESERVATION_MS, Transaction, TransactionId, Verdict,
 };
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{Answer, ClusterTime, ClusterVersion, LockTable, Op};
+use holdfast_core::{ClusterTime, ClusterVersion, CommandOutput, LockTable, Op};
 use openraft_rt::Instant as _;
 
 use super::call::{KeyCall, TransactFailure, cluster_connection};
 use super::clock::DraftClock;
 use crate::apply::key_feed::KeyListener;
 use crate::propose::admission::Purpose;
-use crate::propose::error::{CallFailure, Unanswered};
+use crate::propose::error::{CallFailure, RequestError};
 use crate::propose::queue::Mode;
 use crate::raft::leadership::Leader;
 use crate::requests::components::{COMMIT_TIME_MIN, Components};
-use crate::requests::keys::turns::Turn;
+use crate::requests::keys::key_queues::Turn;
 use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
 use crate::runtime::overload::Overload;
@@ -41,7 +41,7 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(100);
 const POLL_EVERY: Duration = Duration::from_millis(2);
 /// After a conflict, acquiring a Redis lock usually finds it held. Reserving the key would only delay the winner's
 /// release.
-const CONFLICTS_OF_A_TAKE_BEFORE_RESERVING: u32 = 3;
+const LOCK_CONFLICTS_BEFORE_RESERVING: u32 = 3;
 
 impl<R: Runtime> Replica<R> {
     /// Runs `run` on drafts until one is confirmed or committed, and returns its result.
@@ -76,7 +76,7 @@ struct Basis {
 }
 
 /// The result of trying to commit or confirm a draft.
-enum Settled {
+enum CommitResult {
     Committed,
     /// It has no effects, and its reads were true at some moment of the call.
     ReadConfirmed,
@@ -147,20 +147,22 @@ impl<'a, R: Runtime> Transactor<'a, R> {
             let (draft, basis) = self.draft().await?;
             let (draft, result) = run(draft).await;
             match self.settle(draft, basis).await? {
-                Settled::Committed | Settled::ReadConfirmed | Settled::Abandoned => return Ok(result),
-                Settled::RunAgain(reason) => tracing::trace!(?reason, "the draft was outdated"),
+                CommitResult::Committed | CommitResult::ReadConfirmed | CommitResult::Abandoned => {
+                    return Ok(result);
+                }
+                CommitResult::RunAgain(reason) => tracing::trace!(?reason, "the draft was outdated"),
             }
         }
     }
 
-    fn timed_out(&self) -> Unanswered {
+    fn timed_out(&self) -> RequestError {
         if self.awaits_verdict {
-            return Unanswered::UnknownOutcome("timed out waiting for a response".into());
+            return RequestError::UnknownOutcome("timed out waiting for a response".into());
         }
         match self.inner.consensus.leadership.leader() {
-            Leader::Nobody(why) => Unanswered::NoLeader(why.into()),
-            _ if self.awaits_read_index => Unanswered::NoLeader("timed out waiting for a response".into()),
-            Leader::Me(_) | Leader::Other(_) => Unanswered::overloaded(Overload::Keys, &self.inner.metrics),
+            Leader::Nobody(why) => RequestError::NoLeader(why.into()),
+            _ if self.awaits_read_index => RequestError::NoLeader("timed out waiting for a response".into()),
+            Leader::Me(_) | Leader::Other(_) => RequestError::overloaded(Overload::Keys, &self.inner.metrics),
         }
     }
 
@@ -168,7 +170,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         self.deadline.saturating_duration_since(R::Instant::now())
     }
 
-    async fn draft(&mut self) -> Result<(Draft, Basis), Unanswered> {
+    async fn draft(&mut self) -> Result<(Draft, Basis), RequestError> {
         if self.inner.read_ahead.is_needed() {
             let (table, now) = Box::pin(self.inner.read_ahead.table()).await?;
             let first = *self.first_read_ahead.get_or_insert(table.now());
@@ -188,9 +190,9 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         table: &LockTable,
         confirmed: Option<ClusterTime>,
         term_begun: ClusterTime,
-    ) -> Result<(Draft, Basis), Unanswered> {
+    ) -> Result<(Draft, Basis), RequestError> {
         if !table.serves_keys() {
-            return Err(Unanswered::NoLeader(
+            return Err(RequestError::NoLeader(
                 "the cluster is not serving its own keys at this stage of the migration from Redis".into(),
             ));
         }
@@ -202,33 +204,33 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     }
 
     /// Commits the draft, or confirms its reads, or prepares the next run.
-    async fn settle(&mut self, draft: Draft, basis: Basis) -> Result<Settled, TransactFailure> {
+    async fn settle(&mut self, draft: Draft, basis: Basis) -> Result<CommitResult, TransactFailure> {
         if draft.is_abandoned() {
-            return Ok(Settled::Abandoned);
+            return Ok(CommitResult::Abandoned);
         }
         if !draft.has_effects() {
             self.step_back();
         }
         if draft.needs_read_index() && !basis.is_fresh {
             self.confirm().await?;
-            return Ok(Settled::RunAgain(Outdated::NeededReadIndex));
+            return Ok(CommitResult::RunAgain(Outdated::NeededReadIndex));
         }
         if draft.reads_unix_time() && basis.doubts_epoch && !self.inner.read_ahead.is_needed() {
             self.has_checked_epoch = true;
             Box::pin(self.inner.correct_epoch()).await?;
             self.confirm().await?;
-            return Ok(Settled::RunAgain(Outdated::WaitedForClock));
+            return Ok(CommitResult::RunAgain(Outdated::WaitedForClock));
         }
         if draft.reads_unix_time()
             && let Some(pause) = basis.clock.too_early_by()
         {
             self.confirm_after(pause.max(POLL_EVERY)).await?;
-            return Ok(Settled::RunAgain(Outdated::WaitedForClock));
+            return Ok(CommitResult::RunAgain(Outdated::WaitedForClock));
         }
         if draft.has_effects() { self.write(draft).await } else { self.read(draft, basis).await }
     }
 
-    async fn read(&mut self, draft: Draft, basis: Basis) -> Result<Settled, TransactFailure> {
+    async fn read(&mut self, draft: Draft, basis: Basis) -> Result<CommitResult, TransactFailure> {
         let commits_time = draft.reads_unix_time() && basis.clock.needs_entry;
         let first_deadline = draft.first_deadline();
         let proposal = draft.into_proposal()?;
@@ -236,39 +238,38 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         if !basis.is_fresh && !planted(Bug::KeyReadNotConfirmed) {
             now = self.confirm().await?;
             if !self.is_current(&proposal) {
-                return Ok(Settled::RunAgain(Outdated::Conflict));
+                return Ok(CommitResult::RunAgain(Outdated::Conflict));
             }
         }
         // An overdue key can be reported neither as present nor as missing until the leader has committed its expiry.
         if first_deadline.is_some_and(|deadline| deadline <= now) {
             self.confirm_after(POLL_EVERY).await?;
-            return Ok(Settled::RunAgain(Outdated::ExpiryPending));
+            return Ok(CommitResult::RunAgain(Outdated::ExpiryPending));
         }
         if commits_time {
             let (verdict, op) = self.propose(proposal.only_clock(), false).await?;
             return Ok(self.follow_verdict(verdict, &op).await);
         }
-        Ok(Settled::ReadConfirmed)
+        Ok(CommitResult::ReadConfirmed)
     }
 
-    async fn write(&mut self, draft: Draft) -> Result<Settled, TransactFailure> {
+    async fn write(&mut self, draft: Draft) -> Result<CommitResult, TransactFailure> {
         if draft.adds_state() {
             self.inner.check_may_add_state()?;
         }
-        let reserves =
-            self.conflicts >= CONFLICTS_OF_A_TAKE_BEFORE_RESERVING || draft.taken().next().is_none();
-        let purpose = if draft.changes_a_take() { Purpose::RenewOrRelease } else { Purpose::Other };
+        let reserves = self.conflicts >= LOCK_CONFLICTS_BEFORE_RESERVING || draft.taken().next().is_none();
+        let purpose = if draft.changes_a_redis_lock() { Purpose::RenewOrRelease } else { Purpose::Other };
         let work = draft.work_of_commit();
         let proposal = draft.into_proposal()?;
         if self.turn.is_none() && !proposal.is_blind() {
-            let (turn, ready) = self.inner.key_calls.turns.join(proposal.written().cloned().collect());
+            let (turn, ready) = self.inner.key_calls.key_queues.join(proposal.written().cloned().collect());
             self.turn = Some(turn);
             if let Some(ready) = ready {
                 let _ = ready.await; // The sender lives as long as the turn.
-                return Ok(Settled::RunAgain(Outdated::WaitedForTurn));
+                return Ok(CommitResult::RunAgain(Outdated::WaitedForTurn));
             }
             if !self.is_current(&proposal) {
-                return Ok(Settled::RunAgain(Outdated::Conflict));
+                return Ok(CommitResult::RunAgain(Outdated::Conflict));
             }
         }
         let under_way = self.inner.proposals.admit(purpose, work, self.time_left()).await?;
@@ -278,12 +279,12 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     }
 
     /// Processes a verdict. After a conflict, waits until a retry can succeed.
-    async fn follow_verdict(&mut self, verdict: Verdict, op: &Op) -> Settled {
+    async fn follow_verdict(&mut self, verdict: Verdict, op: &Op) -> CommitResult {
         let (Verdict::Committed { revision } | Verdict::Conflict { revision, .. }) = verdict;
         self.inner.key_calls.last_revision.fetch_max(revision, Ordering::Relaxed);
         self.may_be_reserved = matches!(verdict, Verdict::Conflict { is_reserved: true, .. });
         if matches!(verdict, Verdict::Committed { .. }) {
-            return Settled::Committed;
+            return CommitResult::Committed;
         }
         // The conflict was committed after this request started, so its entry serves as a read index.
         self.confirmed = None;
@@ -297,7 +298,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         {
             self.wait_for_older_calls(&transaction.proposal).await;
         }
-        Settled::RunAgain(Outdated::Conflict)
+        CommitResult::RunAgain(Outdated::Conflict)
     }
 
     async fn propose(&mut self, proposal: Proposal, reserves: bool) -> Result<(Verdict, Op), CallFailure> {
@@ -320,7 +321,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         self.awaits_verdict = false;
         self.may_be_reserved = was_reserved;
         match reply?.outcome?? {
-            Answer::Transacted(verdict) => Ok((verdict, op)),
+            CommandOutput::Transacted(verdict) => Ok((verdict, op)),
             other => unreachable!("a transaction must return a verdict, but returned {other:?}"),
         }
     }
@@ -360,7 +361,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
     }
 
     /// Waits for a read index, after which drafts are fresh.
-    async fn confirm(&mut self) -> Result<ClusterTime, Unanswered> {
+    async fn confirm(&mut self) -> Result<ClusterTime, RequestError> {
         let (term, _) = self.inner.effects.keys.term.get();
         self.awaits_read_index = true;
         let now = self.inner.read_now().await?;
@@ -369,7 +370,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         Ok(now)
     }
 
-    async fn confirm_after(&mut self, pause: Duration) -> Result<(), Unanswered> {
+    async fn confirm_after(&mut self, pause: Duration) -> Result<(), RequestError> {
         R::sleep(pause).await;
         if !self.inner.read_ahead.is_needed() {
             self.confirm().await?;

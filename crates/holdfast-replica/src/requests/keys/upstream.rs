@@ -7,9 +7,9 @@ use std::time::Duration;
 use holdfast_core::keys::Verdict;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::upstream::{Phase, Stage, Transition, UpstreamChange};
-use holdfast_core::{Answer, Op};
+use holdfast_core::{CommandOutput, Op};
 
-use crate::propose::error::{CallFailure, Unanswered};
+use crate::propose::error::{CallFailure, RequestError};
 use crate::requests::calls::Consistency;
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
@@ -32,14 +32,14 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// Reads the stage linearizably.
-    pub async fn read_stage(&self) -> Result<Stage, Unanswered> {
+    pub async fn read_stage(&self) -> Result<Stage, RequestError> {
         self.read(Consistency::Linearizable, |table, _| table.upstream_stage()).await
     }
 
     /// Whether a reply that was already received from the upstream Redis may be returned to the client.
     ///
     /// If so, any take-over copies the keys after that reply. Otherwise the command's outcome is unknown.
-    pub async fn confirm_forwarded(&self, tenure: u64) -> Result<bool, Unanswered> {
+    pub async fn confirm_forwarded(&self, migration_epoch: u64) -> Result<bool, RequestError> {
         if planted(Bug::ForwardedAnswerNotConfirmed) {
             return Ok(true);
         }
@@ -49,7 +49,7 @@ impl<R: Runtime> Replica<R> {
             stage =
                 self.wait_for_stage(|next| next.revision > sealed && next.phase != Phase::TakingOver).await;
         }
-        Ok(stage.tenure == tenure)
+        Ok(stage.migration_epoch == migration_epoch)
     }
 
     /// Commits a transition from the revision `replaces`, and returns the new revision. `None` if the state machine
@@ -64,7 +64,7 @@ impl<R: Runtime> Replica<R> {
         }
         let change = UpstreamChange { replaces, id: random_u128::<R>() as u64, transition };
         match self.0.commit(&Op::ChangeUpstream(Box::new(change)), None).await? {
-            Answer::Transacted(Verdict::Committed { revision }) => Ok(Some(revision)),
+            CommandOutput::Transacted(Verdict::Committed { revision }) => Ok(Some(revision)),
             _ => Ok(None),
         }
     }

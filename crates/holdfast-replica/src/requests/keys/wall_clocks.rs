@@ -14,14 +14,14 @@ use holdfast_core::keys::Epoch;
 use holdfast_core::{ClusterTime, ClusterVersion, LockTable, Op};
 
 use crate::network::messages;
-use crate::propose::error::Unanswered;
+use crate::propose::error::RequestError;
 use crate::requests::components::Components;
 use crate::runtime::env::{CallKind, PeerAddress, PeerLane, Runtime};
 use crate::runtime::settings::CALL_TIMEOUT;
 
 /// The offset from the wall clock must change by more than this to trigger a check, in milliseconds.
 const TOLERANCE_MS: i64 = 100;
-const ANSWER_TIMEOUT: Duration = Duration::from_millis(700);
+const RESPONSE_TIMEOUT: Duration = Duration::from_millis(700);
 const FOLLOW_EVERY: Duration = Duration::from_secs(2);
 
 /// The state of this node's checks.
@@ -77,7 +77,7 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Compares the Unix time with the wall clocks of a quorum, and commits a correction if it differs.
-    pub(super) async fn correct_epoch(&self) -> Result<(), Unanswered> {
+    pub(super) async fn correct_epoch(&self) -> Result<(), RequestError> {
         let check = &self.wall_clock_check;
         let count_before = check.count.load(Ordering::Relaxed);
         let _running = check.running.lock().await;
@@ -99,9 +99,9 @@ impl<R: Runtime> Components<R> {
         if current != Some(unix_ms) {
             let committed = self.proposals.propose(&Op::SetEpoch { unix_ms }, CALL_TIMEOUT).await;
             // The client's command has not been proposed, so do not report its outcome as unknown.
-            committed
-                .map(drop)
-                .map_err(|_| Unanswered::NoLeader("the cluster's Unix time could not be corrected".into()))?;
+            committed.map(drop).map_err(|_| {
+                RequestError::NoLeader("the cluster's Unix time could not be corrected".into())
+            })?;
         }
         *check.ahead_ms.lock().expect("no holder panics") = Some(asked_ms - now_ms - unix_ms.cast_signed());
         check.count.fetch_add(1, Ordering::Relaxed);
@@ -109,14 +109,14 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Asks the voters until a quorum agrees, or all have answered.
-    async fn offset_of_quorum(&self) -> Result<Offset, Unanswered> {
+    async fn offset_of_quorum(&self) -> Result<Offset, RequestError> {
         let members = self.consensus.membership();
         let voters = members.voters();
         let asked = members.peers().filter(|peer| voters.contains(&peer.node));
-        let mut answers: FuturesUnordered<_> = asked.map(|peer| self.offset_of(peer)).collect();
+        let mut responses: FuturesUnordered<_> = asked.map(|peer| self.offset_of(peer)).collect();
         let mut offsets = Vec::new();
         let mut agreed = None;
-        while let Some(offset) = answers.next().await {
+        while let Some(offset) = responses.next().await {
             offsets.extend(offset);
             agreed = Offset::of_quorum(&mut offsets, voters.len() / 2 + 1);
             if agreed.is_some_and(|offset| offset.at_most - offset.at_least <= TOLERANCE_MS) {
@@ -124,7 +124,7 @@ impl<R: Runtime> Components<R> {
             }
         }
         agreed.ok_or_else(|| {
-            Unanswered::NoLeader("cannot read the wall clocks of a majority of the voters".into())
+            RequestError::NoLeader("cannot read the wall clocks of a majority of the voters".into())
         })
     }
 
@@ -133,9 +133,14 @@ impl<R: Runtime> Components<R> {
             return Some(Offset::default());
         }
         let asked_ms = self.wall_clock_ms();
-        let answer =
-            self.transport.call(&peer, PeerLane::Forward, CallKind::WallClock, Bytes::new(), ANSWER_TIMEOUT);
-        let theirs_ms = messages::decode::<u64>(&answer.await.ok()?)?.cast_signed();
+        let response = self.transport.call(
+            &peer,
+            PeerLane::Forward,
+            CallKind::WallClock,
+            Bytes::new(),
+            RESPONSE_TIMEOUT,
+        );
+        let theirs_ms = messages::decode::<u64>(&response.await.ok()?)?.cast_signed();
         Some(Offset { at_least: theirs_ms - self.wall_clock_ms(), at_most: theirs_ms - asked_ms })
     }
 

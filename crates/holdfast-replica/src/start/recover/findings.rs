@@ -9,7 +9,7 @@ use holdfast_core::{ClusterId, Fence, FencesUsedUp};
 
 use crate::network::{ProbeResult, SignOfLife, UncheckedNode};
 use crate::runtime::env::NodeId;
-use crate::storage::disk::OpenFolderError;
+use crate::storage::disk::DataDirError;
 use crate::storage::node_store::HighWaterMarkError;
 
 /// The result of inspecting a node's data directory.
@@ -45,7 +45,7 @@ pub struct Findings {
     /// Whether the data directory was refused or has diverged. The node does not vote with such a directory.
     pub is_refused: bool,
     /// The other voters that may be alive.
-    pub answering: Vec<ProbeResult>,
+    pub responding: Vec<ProbeResult>,
     /// The other voters whose host names did not resolve. They do not prevent a recovery.
     pub unchecked: Vec<UncheckedNode>,
 }
@@ -62,10 +62,10 @@ impl Findings {
 
     /// Why a recovery is refused, and what to do instead. None if it is allowed.
     pub fn objection(&self) -> Option<String> {
-        if self.answering.is_empty() || planted(Bug::RecoveryIgnoresLiveVoters) {
+        if self.responding.is_empty() || planted(Bug::RecoveryIgnoresLiveVoters) {
             return None;
         }
-        let living = self.answering.iter().filter(|signs| signs.sign == SignOfLife::Answers).count();
+        let living = self.responding.iter().filter(|signs| signs.sign == SignOfLife::Responds).count();
         let with_this_one = living + usize::from(self.is_voter && self.is_usable());
         let advice = match with_this_one > self.voters.len() / 2 {
             _ if self.is_refused => {
@@ -79,7 +79,7 @@ impl Findings {
                  is longer"
             }
         };
-        let signs: Vec<_> = self.answering.iter().map(ToString::to_string).collect();
+        let signs: Vec<_> = self.responding.iter().map(ToString::to_string).collect();
         Some(format!("{}. {advice}", signs.join("; ")))
     }
 }
@@ -112,12 +112,12 @@ pub enum RecoverError {
     Fences(#[from] FencesUsedUp),
     /// The data directory is unavailable, usually because another process has locked it.
     #[error("{0}. Nothing was changed")]
-    Folder(#[from] OpenFolderError),
+    Directory(#[from] DataDirError),
     /// The disk failed. The next start finds either the old state or the new one.
-    #[error("the data directory {} cannot be written: {source}", .folder.display())]
+    #[error("the data directory {} cannot be written: {source}", .directory.display())]
     Io {
         /// The data directory.
-        folder: PathBuf,
+        directory: PathBuf,
         /// The IO error.
         source: io::Error,
     },

@@ -10,7 +10,7 @@ use super::replay::Replayed;
 use crate::network::compatibility::unsupported_version;
 use crate::network::{Peering, ProbeTarget, probe_all, probe_directly};
 use crate::runtime::env::{Disk, NodeId, PeerAddress, Runtime, random_u128};
-use crate::start::founding::{Founding, found};
+use crate::start::founding::{Founding, init_data_dir};
 use crate::storage::identity::Identity;
 use crate::storage::lineage::Lineage;
 use crate::storage::log::Log;
@@ -21,7 +21,7 @@ use crate::storage::snapshot_files::SnapshotFiles;
 /// A stopped node whose disk was read.
 pub struct Survivor {
     pub(super) findings: Findings,
-    pub(super) folder: PathBuf,
+    pub(super) directory: PathBuf,
     state: Replayed,
     /// The node's cluster and its ancestors, the nearest first.
     ancestors: Vec<u128>,
@@ -30,19 +30,19 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Reads the node's disk and changes nothing. `folder` names the disk in errors.
+    /// Reads the node's disk and changes nothing. `directory` names the disk in errors.
     ///
     /// # Errors
     /// If the disk is damaged, or does not belong to a member with this id.
     pub async fn read(
         disk: Arc<dyn Disk>,
-        folder: &Path,
+        directory: &Path,
         node_id: NodeId,
         mark: Option<HighWaterMark>,
     ) -> Result<Self, RecoverError> {
-        let (identity, cluster_id) = identity(&*disk, folder, node_id)?;
-        let (log, _) = Log::look(disk.clone(), identity.storage_id).map_err(damaged)?;
-        let (snapshots, _) = SnapshotFiles::look(disk.clone()).await.map_err(damaged)?;
+        let (identity, cluster_id) = identity(&*disk, directory, node_id)?;
+        let (log, _) = Log::open_read_only(disk.clone(), identity.storage_id).map_err(damaged)?;
+        let (snapshots, _) = SnapshotFiles::open_read_only(disk.clone()).await.map_err(damaged)?;
         let state = Replayed::read(&log, &snapshots).await?;
         let Replayed { table, members, .. } = &state;
         if !members.addrs.contains_key(&node_id) {
@@ -67,23 +67,23 @@ impl Survivor {
             counters: table.counter_names().map(|name| name.to_string()).collect(),
             loss: check_high_water_mark(&log, mark.as_ref()).err(),
             is_refused: refusal::load(&*disk).map_err(damaged)?.is_some(),
-            answering: Vec::new(),
+            responding: Vec::new(),
             unchecked: Vec::new(),
         };
         let marked = mark.map(|mark| mark.point.index);
-        Ok(Self { findings, folder: folder.to_owned(), state, ancestors, marked })
+        Ok(Self { findings, directory: directory.to_owned(), state, ancestors, marked })
     }
 
     /// Asks the other voters over TCP whether they are alive.
     pub(super) async fn probe(&mut self) {
-        (self.findings.answering, self.findings.unchecked) =
+        (self.findings.responding, self.findings.unchecked) =
             probe_all(self.findings.node_id, self.cluster(), &self.other_voters()).await;
     }
 
     /// Probes the other voters in memory, for the simulation. `reach` returns the nodes that can be reached.
     pub fn probe_with(&mut self, reach: impl Fn(NodeId) -> Option<Peering>) {
         let probe = |target: &ProbeTarget| probe_directly(self.cluster(), target, &reach(target.peer.node)?);
-        self.findings.answering = self.other_voters().iter().filter_map(probe).collect();
+        self.findings.responding = self.other_voters().iter().filter_map(probe).collect();
     }
 
     /// Writes a new cluster with this node as its only member to the disk that `empty_disk` returns.
@@ -115,8 +115,8 @@ impl Survivor {
             ancestors: self.ancestors,
             lost,
         };
-        let written = found(empty_disk()?, &founding, &table).await;
-        written.map_err(|source| RecoverError::Io { folder: self.folder, source })?;
+        let written = init_data_dir(empty_disk()?, &founding, &table).await;
+        written.map_err(|source| RecoverError::Io { directory: self.directory, source })?;
         Ok(Recovered { cluster, members: founding.members, fences_above: Fence(table.last_fence()) })
     }
 
@@ -135,17 +135,17 @@ impl Survivor {
     }
 }
 
-fn identity(disk: &dyn Disk, folder: &Path, node_id: NodeId) -> Result<(Identity, String), RecoverError> {
+fn identity(disk: &dyn Disk, directory: &Path, node_id: NodeId) -> Result<(Identity, String), RecoverError> {
     let refused = |what| Err(RecoverError::Refused(what));
-    let folder = folder.display();
+    let directory = directory.display();
     match Identity::load(disk).map_err(damaged)? {
-        None => refused(format!("there is no node data in {folder}")),
+        None => refused(format!("there is no node data in {directory}")),
         Some(identity) if identity.node_id != node_id => {
             let owner = identity.node_id;
-            refused(format!("the data directory {folder} belongs to node {owner}, not to node {node_id}"))
+            refused(format!("the data directory {directory} belongs to node {owner}, not to node {node_id}"))
         }
         Some(identity) if !VersionRange::SUPPORTED.contains(identity.version) => {
-            let what = format!("the data directory {folder} is");
+            let what = format!("the data directory {directory} is");
             refused(unsupported_version(&what, identity.version, VersionRange::SUPPORTED))
         }
         Some(identity) => match identity.cluster_id.clone() {

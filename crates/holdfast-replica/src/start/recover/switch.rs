@@ -8,58 +8,58 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use crate::storage::disk::owner::{create_folder, give_to_owner_of};
+use crate::storage::disk::owner::{create_directory, give_to_owner_of};
 
 const MAKING: &str = "recovered";
 const READY: &str = "recovered.ready";
 const DONE: &str = "recovered.done";
 
 /// Creates an empty staging directory for the new state.
-pub(super) fn begin(folder: &Path) -> io::Result<PathBuf> {
-    let making = folder.join(MAKING);
-    remove_folder(&making)?;
-    create_folder(&making)?;
+pub(super) fn begin(directory: &Path) -> io::Result<PathBuf> {
+    let making = directory.join(MAKING);
+    remove_directory(&making)?;
+    create_directory(&making)?;
     Ok(making)
 }
 
 /// Commits the new state, which must be complete and durable.
-pub(super) fn commit(folder: &Path) -> io::Result<()> {
-    sync_folder(&folder.join(MAKING))?;
-    fs::rename(folder.join(MAKING), folder.join(READY))?;
-    sync_folder(folder)
+pub(super) fn commit(directory: &Path) -> io::Result<()> {
+    sync_directory(&directory.join(MAKING))?;
+    fs::rename(directory.join(MAKING), directory.join(READY))?;
+    sync_directory(directory)
 }
 
 /// Finishes a committed recovery and discards an uncommitted one. The data directory must be locked.
 ///
 /// # Errors
 /// If the disk fails. The call is safe to retry.
-pub(crate) fn finish(folder: &Path) -> io::Result<()> {
-    remove_folder(&folder.join(DONE))?;
-    let ready = folder.join(READY);
+pub(crate) fn finish(directory: &Path) -> io::Result<()> {
+    remove_directory(&directory.join(DONE))?;
+    let ready = directory.join(READY);
     if ready.is_dir() {
         // The identity file is removed first and added last, so no node starts from a mixed state.
-        let mut old = state_files(folder)?;
+        let mut old = state_files(directory)?;
         old.sort_by_key(|name| !is_identity(name));
         for name in old {
-            fs::remove_file(folder.join(name))?;
+            fs::remove_file(directory.join(name))?;
         }
         let mut new = state_files(&ready)?;
         new.sort_by_key(|name| is_identity(name));
         for name in new {
-            link(&ready.join(&name), &folder.join(&name))?;
+            link(&ready.join(&name), &directory.join(&name))?;
         }
-        sync_folder(folder)?;
-        fs::rename(&ready, folder.join(DONE))?;
-        sync_folder(folder)?;
-        remove_folder(&folder.join(DONE))?;
+        sync_directory(directory)?;
+        fs::rename(&ready, directory.join(DONE))?;
+        sync_directory(directory)?;
+        remove_directory(&directory.join(DONE))?;
     }
-    remove_folder(&folder.join(MAKING))
+    remove_directory(&directory.join(MAKING))
 }
 
 /// The names of the state files, without the node store and the lock file.
-fn state_files(folder: &Path) -> io::Result<Vec<String>> {
+fn state_files(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let Ok(name) = entry.file_name().into_string() else { continue };
         let is_state = is_identity(&name)
@@ -84,23 +84,23 @@ fn link(from: &Path, to: &Path) -> io::Result<()> {
         Err(_) => {
             fs::copy(from, to)?;
             let copy = File::open(to)?;
-            if let Some(folder) = to.parent() {
-                give_to_owner_of(folder, &copy)?;
+            if let Some(directory) = to.parent() {
+                give_to_owner_of(directory, &copy)?;
             }
             copy.sync_all()
         }
     }
 }
 
-fn remove_folder(folder: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(folder) {
+fn remove_directory(directory: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(directory) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }
 }
 
-fn sync_folder(folder: &Path) -> io::Result<()> {
-    File::open(folder)?.sync_all()
+fn sync_directory(directory: &Path) -> io::Result<()> {
+    File::open(directory)?.sync_all()
 }
 
 #[cfg(test)]
@@ -111,14 +111,17 @@ mod tests {
         [("identity.hf", "old"), ("log-1.hf", "old"), ("log-2.hf", "old"), ("snap-1.hf", "old")];
     const NEW: [(&str, &str); 3] = [("identity.hf", "new"), ("log-1.hf", "new"), ("snap-7.hf", "new")];
 
-    fn write(folder: &Path, files: &[(&str, &str)]) {
-        fs::create_dir_all(folder).unwrap();
-        files.iter().for_each(|(name, text)| fs::write(folder.join(name), text).unwrap());
+    fn write(directory: &Path, files: &[(&str, &str)]) {
+        fs::create_dir_all(directory).unwrap();
+        files.iter().for_each(|(name, text)| fs::write(directory.join(name), text).unwrap());
     }
 
-    fn state(folder: &Path) -> Vec<(String, String)> {
-        let names = state_files(folder).unwrap();
-        names.into_iter().map(|name| (name.clone(), fs::read_to_string(folder.join(name)).unwrap())).collect()
+    fn state(directory: &Path) -> Vec<(String, String)> {
+        let names = state_files(directory).unwrap();
+        names
+            .into_iter()
+            .map(|name| (name.clone(), fs::read_to_string(directory.join(name)).unwrap()))
+            .collect()
     }
 
     fn is(state: &[(String, String)], files: &[(&str, &str)]) -> bool {

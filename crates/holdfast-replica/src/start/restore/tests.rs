@@ -5,7 +5,7 @@ use std::sync::Arc;
 use holdfast_core::{Batch, ClusterTime, Op, VersionRange};
 
 use super::*;
-use crate::start::open::OpenFolder;
+use crate::start::open::DataDir;
 use crate::storage::disk::MemoryDisk;
 use crate::storage::identity::Identity;
 use crate::storage::node_store::MemoryNodeStore;
@@ -30,27 +30,27 @@ fn founding() -> Founding {
 
 fn table() -> LockTable {
     let mut table = LockTable::default();
-    let ops = vec![Op::Found { cluster: ClusterId(0xfeed) }];
+    let ops = vec![Op::InitClusterId { cluster: ClusterId(0xfeed) }];
     table.apply(&Batch { now: ClusterTime(0), ops });
     table
 }
 
-fn open(disk: &Arc<MemoryDisk>) -> Result<OpenFolder, crate::start::OpenError> {
+fn open(disk: &Arc<MemoryDisk>) -> Result<DataDir, crate::start::OpenError> {
     let store = Arc::new(MemoryNodeStore::default());
-    let opened = OpenFolder::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::SUPPORTED);
+    let opened = DataDir::open::<TokioRuntime>(disk.clone(), store, 1, VersionRange::SUPPORTED);
     done(opened)
 }
 
 #[test]
 fn a_restored_data_directory_continues_after_the_backup() {
     let disk = Arc::new(MemoryDisk::new());
-    done(found(disk.clone(), &founding(), &table())).unwrap();
+    done(init_data_dir(disk.clone(), &founding(), &table())).unwrap();
     disk.crash(|_| 0);
-    let folder = open(&disk).unwrap();
-    assert_eq!(folder.identity.cluster_id, Some(ClusterId(0xfeed).to_string()));
-    assert_eq!((folder.log.first_index(), folder.log.last().unwrap().index), (43, 42));
-    assert_eq!(folder.snapshots.newest().unwrap().point().index, 42);
-    let members = crate::raft::codec::members_of_meta(folder.snapshots.newest().unwrap().meta()).unwrap();
+    let directory = open(&disk).unwrap();
+    assert_eq!(directory.identity.cluster_id, Some(ClusterId(0xfeed).to_string()));
+    assert_eq!((directory.log.first_index(), directory.log.last().unwrap().index), (43, 42));
+    assert_eq!(directory.snapshots.newest().unwrap().point().index, 42);
+    let members = crate::raft::codec::members_of_meta(directory.snapshots.newest().unwrap().meta()).unwrap();
     assert_eq!(members.voters.len(), 2);
 }
 
@@ -61,7 +61,7 @@ fn a_power_cut_anywhere_leaves_a_whole_node_or_one_that_does_not_start() {
         for kept in 0..3 {
             let disk = Arc::new(MemoryDisk::new());
             disk.stop_after(steps);
-            let made = done(found(disk.clone(), &founding(), &table()));
+            let made = done(init_data_dir(disk.clone(), &founding(), &table()));
             disk.crash(|unsynced| unsynced * kept / 2);
             let left = disk.list().unwrap();
             match Identity::load(&*disk) {

@@ -74,8 +74,8 @@ impl NewFile {
         let summary = check_file(&self.part)?;
         fs::rename(&self.part, &self.target)?;
         self.is_finished = true;
-        let folder = self.target.parent().filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?;
+        let directory = self.target.parent().filter(|directory| !directory.as_os_str().is_empty());
+        File::open(directory.unwrap_or(Path::new(".")))?.sync_all()?;
         Ok(summary)
     }
 }

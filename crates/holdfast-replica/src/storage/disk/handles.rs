@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 
-use super::folder_guard::TrackedFile;
+use super::directory_guard::TrackedFile;
 use super::owner::give_to_owner_of;
 
 /// A lane uses two files only while it switches. More open files would pin the space of deleted ones.
@@ -17,20 +17,20 @@ static ZEROS: [u8; 4 << 10] = [0; 4 << 10];
 
 /// Open files of one lane, the most recently used last.
 pub(super) struct Handles {
-    folder: PathBuf,
+    directory: PathBuf,
     open: Vec<(String, OpenFile)>,
 }
 
 impl Handles {
-    pub(super) fn new(folder: &Path) -> Self {
-        Self { folder: folder.to_owned(), open: Vec::new() }
+    pub(super) fn new(directory: &Path) -> Self {
+        Self { directory: directory.to_owned(), open: Vec::new() }
     }
 
     /// Creates a file that must not exist.
     pub(super) fn create(&mut self, name: &str) -> io::Result<()> {
         self.forget(name);
-        let file = OpenOptions::new().write(true).create_new(true).open(self.folder.join(name))?;
-        give_to_owner_of(&self.folder, &file)?;
+        let file = OpenOptions::new().write(true).create_new(true).open(self.directory.join(name))?;
+        give_to_owner_of(&self.directory, &file)?;
         self.keep(name, OpenFile { file: TrackedFile::new(file)?, end: 0, len: 0 });
         Ok(())
     }
@@ -39,7 +39,7 @@ impl Handles {
     pub(super) fn get(&mut self, name: &str) -> io::Result<&mut OpenFile> {
         let file = match self.open.iter().position(|(open, _)| open == name) {
             Some(at) => self.open.remove(at).1,
-            None => OpenFile::open(&self.folder.join(name))?,
+            None => OpenFile::open(&self.directory.join(name))?,
         };
         Ok(self.keep(name, file))
     }
@@ -174,22 +174,22 @@ mod tests {
 
     #[test]
     fn files_beyond_the_limit_are_closed_and_opened_again_when_needed() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut handles = Handles::new(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(directory.path());
         for name in ["a", "b", "c"] {
             handles.create(name).unwrap();
         }
         assert_eq!(handles.open.len(), OPEN_MAX);
         let buffers = [Bytes::from_static(b"x"), Bytes::new(), Bytes::from_static(b"yz")];
         handles.get("a").unwrap().append_all(&buffers.iter().collect::<Vec<_>>()).unwrap();
-        assert_eq!(std::fs::read(folder.path().join("a")).unwrap(), b"xyz");
+        assert_eq!(std::fs::read(directory.path().join("a")).unwrap(), b"xyz");
         assert_eq!(handles.open.len(), OPEN_MAX);
     }
 
     #[test]
     fn a_write_without_effect_fails_with_its_own_error() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a");
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a");
         std::fs::write(&path, b"xyz").unwrap();
         // A read-only descriptor refuses writes and truncation, like a read-only file system.
         let mut file =
@@ -200,14 +200,14 @@ mod tests {
 
     #[test]
     fn preallocated_space_is_used_and_trimmed_on_close() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut handles = Handles::new(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(directory.path());
         handles.create("a").unwrap();
         let file = handles.get("a").unwrap();
         file.reserve(10);
         file.append_all(&[&Bytes::from_static(b"abc")]).unwrap();
         file.append_all(&[&Bytes::from_static(b"de")]).unwrap();
-        let read = || std::fs::read(folder.path().join("a")).unwrap();
+        let read = || std::fs::read(directory.path().join("a")).unwrap();
         assert_eq!(read(), b"abcde\0\0\0\0\0");
         file.cut(4).unwrap();
         file.reserve(6);
@@ -219,8 +219,8 @@ mod tests {
 
     #[test]
     fn preallocation_never_overwrites_what_was_appended() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut handles = Handles::new(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(directory.path());
         handles.create("a").unwrap();
         let file = handles.get("a").unwrap();
         file.reserve(2);
@@ -228,15 +228,15 @@ mod tests {
         file.reserve(1);
         file.reserve(40_003);
         assert_eq!(
-            std::fs::read(folder.path().join("a")).unwrap(),
+            std::fs::read(directory.path().join("a")).unwrap(),
             [b"abc".to_vec(), vec![0; 40_000]].concat()
         );
     }
 
     #[test]
     fn a_file_that_exists_is_not_created_again() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut handles = Handles::new(folder.path());
+        let directory = tempfile::tempdir().unwrap();
+        let mut handles = Handles::new(directory.path());
         handles.create("a").unwrap();
         assert_eq!(handles.create("a").unwrap_err().kind(), io::ErrorKind::AlreadyExists);
     }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
-use super::folder_guard::FolderGuard;
+use super::directory_guard::DirectoryGuard;
 use super::handles::Handles;
 use super::stats::{DiskStats, Stuck};
 use crate::runtime::env::{DiskDone, DiskOp};
@@ -34,7 +34,7 @@ pub(super) struct Lane {
 
 impl Lane {
     /// Starts the thread, which holds the data directory's lock until it exits.
-    pub(super) fn start(name: &str, guard: Arc<FolderGuard>, stats: Arc<DiskStats>) -> io::Result<Self> {
+    pub(super) fn start(name: &str, guard: Arc<DirectoryGuard>, stats: Arc<DiskStats>) -> io::Result<Self> {
         let (queue, jobs) = channel();
         let (open, closed) = channel();
         let worker = Worker::new(guard, stats, closed);
@@ -64,7 +64,7 @@ impl Drop for Lane {
 }
 
 struct Worker {
-    guard: Arc<FolderGuard>,
+    guard: Arc<DirectoryGuard>,
     handles: Handles,
     stats: Arc<DiskStats>,
     /// Why the lane is closed. After a failed write or sync the kernel may have dropped data.
@@ -74,7 +74,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn new(guard: Arc<FolderGuard>, stats: Arc<DiskStats>, closed: Receiver<()>) -> Self {
+    fn new(guard: Arc<DirectoryGuard>, stats: Arc<DiskStats>, closed: Receiver<()>) -> Self {
         Self { handles: Handles::new(guard.path()), guard, stats, failure: None, closed }
     }
 
@@ -156,7 +156,7 @@ impl Worker {
                 self.retry_while_stuck(|worker| remove_if_there(&worker.path_of(file)))
             }
             DiskOp::SyncDir => {
-                let result = self.sync_folder();
+                let result = self.sync_directory();
                 self.note(result)
             }
         }
@@ -179,7 +179,7 @@ impl Worker {
         self.guard.check_file(file, open.file())
     }
 
-    fn sync_folder(&self) -> io::Result<()> {
+    fn sync_directory(&self) -> io::Result<()> {
         let begun = Instant::now();
         self.guard.sync()?;
         self.stats.synced(begun.elapsed());
@@ -198,11 +198,11 @@ impl Worker {
             let result = step(self);
             let stuck = result.as_ref().err().and_then(waits_for);
             let before = self.stats.set_stuck(stuck);
-            let folder = self.guard.path().display();
+            let directory = self.guard.path().display();
             match (before, stuck) {
-                (Some(_), None) => tracing::info!(%folder, "the disk is writable again"),
+                (Some(_), None) => tracing::info!(directory = %directory, "the disk is writable again"),
                 (before, Some(stuck)) if before != Some(stuck) => {
-                    tracing::error!(%folder, "{stuck}: no writes are stored or acknowledged until this is fixed");
+                    tracing::error!(directory = %directory, "{stuck}: no writes are stored or acknowledged until this is fixed");
                 }
                 _ => {}
             }
@@ -227,8 +227,8 @@ impl Worker {
     fn note(&mut self, result: io::Result<()>) -> io::Result<()> {
         let result = result.map_err(|error| self.guard.explain(error));
         if let Err(error) = &result {
-            let folder = self.guard.path().display();
-            tracing::error!(%folder, %error, "a disk write failed: closing its write queue");
+            let directory = self.guard.path().display();
+            tracing::error!(directory = %directory, %error, "a disk write failed: closing its write queue");
             self.failure.get_or_insert_with(|| error.to_string());
         }
         result
@@ -295,17 +295,17 @@ mod tests {
 
     use super::*;
 
-    fn worker(folder: &Path, closed: Receiver<()>) -> Worker {
-        let lock = folder.join("lock");
+    fn worker(directory: &Path, closed: Receiver<()>) -> Worker {
+        let lock = directory.join("lock");
         let file = File::create(&lock).unwrap();
-        let guard = FolderGuard::new(folder, lock, file, Arc::default()).unwrap();
+        let guard = DirectoryGuard::new(directory, lock, file, Arc::default()).unwrap();
         Worker::new(Arc::new(guard), Arc::default(), closed)
     }
 
     fn outcome_of_steps(errors: &[i32]) -> (io::Result<()>, Vec<Option<Stuck>>, Option<Stuck>) {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let (_open, closed) = channel();
-        let mut worker = worker(folder.path(), closed);
+        let mut worker = worker(directory.path(), closed);
         let (mut errors, mut seen) = (errors.iter(), Vec::new());
         let result = worker.retry_while_stuck(|worker| {
             seen.push(worker.stats.stuck());
@@ -338,10 +338,10 @@ mod tests {
 
     #[test]
     fn a_closed_lane_does_not_retry_a_stuck_write() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         let (open, closed) = channel();
         drop(open);
         let refused = || Err(io::Error::from_raw_os_error(libc::EROFS));
-        assert!(worker(folder.path(), closed).retry_while_stuck(|_| refused()).is_err());
+        assert!(worker(directory.path(), closed).retry_while_stuck(|_| refused()).is_err());
     }
 }

@@ -7,15 +7,15 @@ use std::path::Path;
 
 use rustix::process::geteuid;
 
-/// Changes the owner of a new file or directory to the owner of `folder`. Does nothing unless running as root.
+/// Changes the owner of a new file or directory to the owner of `directory`. Does nothing unless running as root.
 ///
 /// # Errors
 /// If the metadata cannot be read, or `chown` fails.
-pub(crate) fn give_to_owner_of(folder: &Path, made: &File) -> io::Result<()> {
+pub(crate) fn give_to_owner_of(directory: &Path, made: &File) -> io::Result<()> {
     if !geteuid().is_root() {
         return Ok(());
     }
-    let (owner, present) = (fs::metadata(folder)?, made.metadata()?);
+    let (owner, present) = (fs::metadata(directory)?, made.metadata()?);
     if (owner.uid(), owner.gid()) == (present.uid(), present.gid()) {
         return Ok(());
     }
@@ -31,15 +31,15 @@ fn is_unsupported(error: &io::Error) -> bool {
         || error.raw_os_error() == Some(libc::EINVAL)
 }
 
-/// Recursively changes the owner of `made` to the owner of `folder`. Does nothing unless running as root.
+/// Recursively changes the owner of `made` to the owner of `directory`. Does nothing unless running as root.
 ///
 /// # Errors
 /// As [`give_to_owner_of`].
-pub(crate) fn give_all_to_owner_of(folder: &Path, made: &Path) -> io::Result<()> {
+pub(crate) fn give_all_to_owner_of(directory: &Path, made: &Path) -> io::Result<()> {
     if !geteuid().is_root() {
         return Ok(());
     }
-    give_to_owner_of(folder, &File::open(made)?)?;
+    give_to_owner_of(directory, &File::open(made)?)?;
     for entry in fs::read_dir(made)? {
         let entry = entry?;
         let (path, kind) = (entry.path(), entry.file_type()?);
@@ -56,16 +56,16 @@ pub(crate) fn give_all_to_owner_of(folder: &Path, made: &Path) -> io::Result<()>
 ///
 /// # Errors
 /// If it cannot be created, or something else is there.
-pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
-    if folder.as_os_str().is_empty() || folder.is_dir() {
+pub(crate) fn create_directory(directory: &Path) -> io::Result<()> {
+    if directory.as_os_str().is_empty() || directory.is_dir() {
         return Ok(());
     }
-    let above = folder.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    create_folder(above)?;
-    match fs::create_dir(folder) {
-        Ok(()) => give_to_owner_of(above, &File::open(folder)?),
+    let above = directory.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    create_directory(above)?;
+    match fs::create_dir(directory) {
+        Ok(()) => give_to_owner_of(above, &File::open(directory)?),
         // Created concurrently.
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && folder.is_dir() => Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && directory.is_dir() => Ok(()),
         Err(error) => Err(error),
     }
 }
@@ -84,24 +84,24 @@ mod tests {
     }
 
     /// `None`, with a message, unless the tests run as root.
-    fn folder_of_a_service() -> Option<tempfile::TempDir> {
-        let folder = tempfile::tempdir().unwrap();
-        let is_root = chown(folder.path(), Some(SERVICE.0), Some(SERVICE.1)).is_ok();
-        test_support::require(is_root, "root").then_some(folder)
+    fn directory_of_a_service() -> Option<tempfile::TempDir> {
+        let directory = tempfile::tempdir().unwrap();
+        let is_root = chown(directory.path(), Some(SERVICE.0), Some(SERVICE.1)).is_ok();
+        test_support::require(is_root, "root").then_some(directory)
     }
 
     #[test]
     fn files_created_by_root_belong_to_the_service_user() {
-        let Some(folder) = folder_of_a_service() else { return };
-        let inner = folder.path().join("a").join("b");
-        create_folder(&inner).unwrap();
-        assert_eq!((owner(&folder.path().join("a")), owner(&inner)), (SERVICE, SERVICE));
-        let (file, below) = (folder.path().join("file"), inner.join("below"));
+        let Some(directory) = directory_of_a_service() else { return };
+        let inner = directory.path().join("a").join("b");
+        create_directory(&inner).unwrap();
+        assert_eq!((owner(&directory.path().join("a")), owner(&inner)), (SERVICE, SERVICE));
+        let (file, below) = (directory.path().join("file"), inner.join("below"));
         fs::write(&file, b"").unwrap();
         fs::write(&below, b"").unwrap();
         assert_eq!(owner(&file), (0, 0));
-        give_to_owner_of(folder.path(), &File::open(&file).unwrap()).unwrap();
-        give_all_to_owner_of(folder.path(), &folder.path().join("a")).unwrap();
+        give_to_owner_of(directory.path(), &File::open(&file).unwrap()).unwrap();
+        give_all_to_owner_of(directory.path(), &directory.path().join("a")).unwrap();
         assert_eq!((owner(&file), owner(&below)), (SERVICE, SERVICE));
     }
 }

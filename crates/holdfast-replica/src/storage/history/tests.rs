@@ -137,7 +137,7 @@ fn a_busy_lock_evicts_only_its_own_history() {
 fn a_nightly_hold_survives_twelve_hours_of_new_names_and_a_busy_lock() {
     let mut node = Node::with_limit(BYTES_MAX);
     node.table = LockTable::bootstrap(ClusterId(1), [], BEGUN_MS); // Gives fences a realistic size.
-    node.apply(vec![Op::Reopen { unix_ms: BEGUN_MS }, Op::RecordWallClock { unix_ms: BEGUN_MS }]);
+    node.apply(vec![Op::AdvanceFences { unix_ms: BEGUN_MS }, Op::RecordWallClock { unix_ms: BEGUN_MS }]);
     node.hold("nightly", 1);
     let busy = "b".repeat(50);
     for minute in 0..12 * 60 {
@@ -257,7 +257,7 @@ fn a_recovery_duplicates_no_history_record() {
     node.table.reseed(&reseed).unwrap();
     node.restart();
     node.pass(1_000);
-    node.apply(vec![Op::Reopen { unix_ms: BEGUN_MS + 2_000 }]);
+    node.apply(vec![Op::AdvanceFences { unix_ms: BEGUN_MS + 2_000 }]);
     assert_eq!(node.fences("job"), [3, 2, 1]);
     node.pass(1_000);
     assert_eq!(node.fences("job"), [3, 2, 1]);

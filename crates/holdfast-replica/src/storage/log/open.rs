@@ -22,7 +22,7 @@ pub(super) async fn open(
     limits: LogLimits,
     last_boot: u64,
 ) -> Result<(Core, OpenReport), LogError> {
-    let Found { mut core, report, repair: mut ops, newest } = look(&**disk, storage_id, limits)?;
+    let Found { mut core, report, repair: mut ops, newest } = open_read_only(&**disk, storage_id, limits)?;
     let fresh = report.fresh;
     if let Some(segment) = core.segments().back() {
         // After a failed fsync the page cache has clean pages that never reached the disk. Rewriting makes them dirty
@@ -54,7 +54,11 @@ pub(super) struct Found {
 }
 
 /// Reads the log without writing.
-pub(super) fn look(disk: &dyn Disk, storage_id: StorageId, limits: LogLimits) -> Result<Found, LogError> {
+pub(super) fn open_read_only(
+    disk: &dyn Disk,
+    storage_id: StorageId,
+    limits: LogLimits,
+) -> Result<Found, LogError> {
     let mut core = Core::new(storage_id, limits);
     let segments = list(disk)?;
     let last = segments.last().copied();

@@ -5,13 +5,13 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use super::worker::FOLDER;
+use super::worker::DIRECTORY;
 use super::{HighWaterMark, NodeStore as _, SledNodeStore, mark_file};
 
 /// The data directory must not be in use. sled writes when it opens a store, so it gets a copy.
-pub(crate) fn read_high_water_mark(folder: &Path) -> Option<HighWaterMark> {
-    let marked = mark_file::read(folder);
-    let stored = Copy::of(&folder.join(FOLDER)).and_then(|copy| {
+pub(crate) fn read_high_water_mark(directory: &Path) -> Option<HighWaterMark> {
+    let marked = mark_file::read(directory);
+    let stored = Copy::of(&directory.join(DIRECTORY)).and_then(|copy| {
         let store = SledNodeStore::open(&copy.0)?;
         Ok(store.high_water_mark())
     });
@@ -31,10 +31,10 @@ struct Copy(PathBuf);
 impl Copy {
     fn of(store: &Path) -> io::Result<Self> {
         // Private, because it contains lock names and owners.
-        let folder = std::env::temp_dir().join(format!("holdfast-look-{:032x}", rand::random::<u128>()));
-        DirBuilder::new().mode(0o700).create(&folder)?;
-        let copy = Self(folder);
-        copy_files(store, &copy.0.join(FOLDER))?;
+        let directory = std::env::temp_dir().join(format!("holdfast-look-{:032x}", rand::random::<u128>()));
+        DirBuilder::new().mode(0o700).create(&directory)?;
+        let copy = Self(directory);
+        copy_files(store, &copy.0.join(DIRECTORY))?;
         Ok(copy)
     }
 }

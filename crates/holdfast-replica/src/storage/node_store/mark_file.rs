@@ -56,10 +56,10 @@ impl MarkFile {
     ///
     /// # Errors
     /// If the data directory cannot be opened, or no thread be started.
-    pub(super) fn open(folder: &Path) -> io::Result<Self> {
-        let state = State { newest: read(folder), is_written: true, is_closing: false };
+    pub(super) fn open(directory: &Path) -> io::Result<Self> {
+        let state = State { newest: read(directory), is_written: true, is_closing: false };
         let shared = Arc::new(Shared { state: Mutex::new(state), changed: Condvar::new() });
-        let writer = Writer { folder: File::open(folder)?, path: folder.to_owned() };
+        let writer = Writer { directory: File::open(directory)?, path: directory.to_owned() };
         let for_thread = shared.clone();
         let thread = thread::Builder::new()
             .name("high-water-mark".to_owned())
@@ -122,7 +122,7 @@ impl Shared {
 
 struct Writer {
     /// Files are opened relative to it, so that a replaced data directory is never written to.
-    folder: File,
+    directory: File,
     path: std::path::PathBuf,
 }
 
@@ -144,18 +144,18 @@ impl Writer {
     /// Either version of the file is valid after a crash, so the rename is not synced.
     fn write(&self, high_water_mark: &HighWaterMark) -> io::Result<()> {
         let flags = OFlags::CREATE | OFlags::TRUNC | OFlags::WRONLY | OFlags::CLOEXEC;
-        let mut file = File::from(openat(&self.folder, PART, flags, Mode::from_raw_mode(0o666))?);
+        let mut file = File::from(openat(&self.directory, PART, flags, Mode::from_raw_mode(0o666))?);
         give_to_owner_of(&self.path, &file)?;
         file.write_all(to_text(high_water_mark).as_bytes())?;
         file.sync_data()?;
-        Ok(renameat(&self.folder, PART, &self.folder, FILE)?)
+        Ok(renameat(&self.directory, PART, &self.directory, FILE)?)
     }
 }
 
 /// Reads a data directory's high-water mark without changing the directory.
-pub(super) fn read(folder: &Path) -> Option<HighWaterMark> {
+pub(super) fn read(directory: &Path) -> Option<HighWaterMark> {
     let mut text = String::new();
-    let file = File::open(folder.join(FILE)).ok()?;
+    let file = File::open(directory.join(FILE)).ok()?;
     file.take(LEN_MAX).read_to_string(&mut text).ok()?;
     let high_water_mark = parse(&text);
     if high_water_mark.is_none() {
@@ -208,46 +208,46 @@ mod tests {
 
     #[test]
     fn the_newest_high_water_mark_survives_a_reopen() {
-        let folder = tempfile::tempdir().unwrap();
+        let directory = tempfile::tempdir().unwrap();
         for (index, only) in [(7, Some(true)), (9, Some(false)), (11, None)] {
-            let mark = MarkFile::open(folder.path()).unwrap();
+            let mark = MarkFile::open(directory.path()).unwrap();
             mark.set(high_water_mark(index, only));
             mark.set(high_water_mark(index - 1, Some(true)));
             drop(mark);
             assert_eq!(
-                MarkFile::open(folder.path()).unwrap().high_water_mark(),
+                MarkFile::open(directory.path()).unwrap().high_water_mark(),
                 Some(high_water_mark(index, only))
             );
         }
-        assert!(!folder.path().join(PART).exists());
+        assert!(!directory.path().join(PART).exists());
     }
 
     #[test]
     fn the_number_of_voters_is_noted_also_while_no_entry_is_added() {
-        let folder = tempfile::tempdir().unwrap();
-        let mark = MarkFile::open(folder.path()).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let mark = MarkFile::open(directory.path()).unwrap();
         mark.set(high_water_mark(7, Some(false)));
         mark.set(high_water_mark(7, Some(true)));
         drop(mark);
-        assert_eq!(read(folder.path()), Some(high_water_mark(7, Some(true))));
+        assert_eq!(read(directory.path()), Some(high_water_mark(7, Some(true))));
     }
 
     #[test]
     fn a_damaged_mark_file_is_ignored() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join(FILE);
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(FILE);
         let sound = to_text(&high_water_mark(4_711, Some(true))).into_bytes();
         for at in 0..sound.len() {
             let mut bad = sound.clone();
             bad[at] ^= 1 << (at % 8);
             fs::write(&path, &bad).unwrap();
-            assert_eq!(read(folder.path()), None, "byte {at}");
+            assert_eq!(read(directory.path()), None, "byte {at}");
             fs::write(&path, &sound[..at]).unwrap();
-            assert_eq!(read(folder.path()), None, "cut to {at}");
+            assert_eq!(read(directory.path()), None, "cut to {at}");
         }
-        let mark = MarkFile::open(folder.path()).unwrap();
+        let mark = MarkFile::open(directory.path()).unwrap();
         mark.set(high_water_mark(3, None));
         drop(mark);
-        assert_eq!(read(folder.path()), Some(high_water_mark(3, None)));
+        assert_eq!(read(directory.path()), Some(high_water_mark(3, None)));
     }
 }

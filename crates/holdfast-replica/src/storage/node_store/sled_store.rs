@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use super::catalog::Catalog;
 use super::mark_file::MarkFile;
-use super::worker::{FOLDER, Failure, Worker, guarded};
+use super::worker::{DIRECTORY, Failure, Worker, guarded};
 use super::{HighWaterMark, HistoryChanges, NodeStore, NodeStoreHealth, SnapshotEntry};
 use crate::storage::disk::owner::give_all_to_owner_of;
 
@@ -27,7 +27,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 /// The high-water mark also has its own file. The newer of the two is used.
 pub struct SledNodeStore {
     mark: MarkFile,
-    folder: PathBuf,
+    directory: PathBuf,
     shared: Arc<Shared>,
     /// `None` once the store is closed, or if the thread hangs and was detached.
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -64,15 +64,15 @@ impl State {
 }
 
 impl SledNodeStore {
-    /// Opens the store in `folder`, the data directory of the node.
+    /// Opens the store in `directory`, the data directory of the node.
     ///
     /// # Errors
     /// Only if the data directory cannot be opened, or no thread be started. See [`NodeStore::health`] for the rest.
-    pub fn open(folder: &Path) -> io::Result<Self> {
-        let mark = MarkFile::open(folder)?;
+    pub fn open(directory: &Path) -> io::Result<Self> {
+        let mark = MarkFile::open(directory)?;
         let (state, changed, history) = (Mutex::default(), Condvar::new(), OnceLock::new());
         let shared = Arc::new(Shared { state, changed, history });
-        let worker = Worker::new(folder, shared.clone());
+        let worker = Worker::new(directory, shared.clone());
         let (sender, opened) = channel();
         let thread = thread::Builder::new().name("node-store".to_owned()).spawn(move || {
             let store = worker.open();
@@ -84,12 +84,17 @@ impl SledNodeStore {
         })?;
         let hangs = opened.recv_timeout(OPEN_TIMEOUT) == Err(RecvTimeoutError::Timeout);
         if hangs {
-            tracing::error!(folder = %folder.display(), "timed out opening the node store; continuing without it");
+            tracing::error!(directory = %directory.display(), "timed out opening the node store; continuing without it");
             let mut state = shared.state();
             state.health.stopped = true;
             state.closing = true;
         }
-        Ok(Self { mark, folder: folder.to_owned(), shared, thread: Mutex::new((!hangs).then_some(thread)) })
+        Ok(Self {
+            mark,
+            directory: directory.to_owned(),
+            shared,
+            thread: Mutex::new((!hangs).then_some(thread)),
+        })
     }
 
     /// A failure stops the store, so that a block that could not be read is not overwritten.
@@ -173,7 +178,7 @@ impl NodeStore for SledNodeStore {
             // The thread catches and reports sled's panics itself.
             let _ = thread.join();
             // The service user could not open files that root owns.
-            if let Err(error) = give_all_to_owner_of(&self.folder, &self.folder.join(FOLDER)) {
+            if let Err(error) = give_all_to_owner_of(&self.directory, &self.directory.join(DIRECTORY)) {
                 tracing::debug!(%error, "cannot change the node store's owner to the owner of the data directory");
             }
         }

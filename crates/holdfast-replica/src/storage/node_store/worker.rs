@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use super::HistoryChanges;
 use super::catalog::{Catalog, Pairs};
 use super::sled_store::{Shared, Work};
-use crate::storage::disk::owner::create_folder;
+use crate::storage::disk::owner::create_directory;
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// How long to wait for a recently closed store to release its file lock.
@@ -19,7 +19,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_EVERY: Duration = Duration::from_millis(10);
 const CACHE_BYTES: u64 = 1 << 20;
 /// sled's subdirectory within the data directory.
-pub(super) const FOLDER: &str = "node-store";
+pub(super) const DIRECTORY: &str = "node-store";
 /// The name of the history tree.
 const HISTORY: &[u8] = b"past";
 /// Marks a store that has content, because sled opens some damaged files as empty.
@@ -27,7 +27,7 @@ const BEGUN: &str = "begun";
 const SET_ASIDE_PREFIX: &str = "node-store.damaged-";
 
 pub(super) struct Worker {
-    data_folder: PathBuf,
+    data_directory: PathBuf,
     shared: Arc<Shared>,
 }
 
@@ -45,8 +45,8 @@ pub(super) enum Failure {
 }
 
 impl Worker {
-    pub(super) fn new(data_folder: &Path, shared: Arc<Shared>) -> Self {
-        Self { data_folder: data_folder.to_owned(), shared }
+    pub(super) fn new(data_directory: &Path, shared: Arc<Shared>) -> Self {
+        Self { data_directory: data_directory.to_owned(), shared }
     }
 
     /// Opens the store, and replaces a damaged one. Returns `None` on failure.
@@ -56,7 +56,7 @@ impl Worker {
             Failure::Io(_) => Err(failure),
         });
         let mut state = self.shared.state();
-        state.health.set_aside = count_set_aside(&self.data_folder);
+        state.health.set_aside = count_set_aside(&self.data_directory);
         match opened {
             Ok(Opened { store, catalog, history }) => {
                 state.catalog = catalog;
@@ -95,11 +95,12 @@ impl Worker {
     }
 
     fn try_open(&self) -> Result<Opened, Failure> {
-        let folder = self.folder();
-        create_folder(&folder).map_err(Failure::Io)?;
-        remove_half_written(&folder).map_err(Failure::Io)?;
+        let directory = self.directory();
+        create_directory(&directory).map_err(Failure::Io)?;
+        remove_half_written(&directory).map_err(Failure::Io)?;
         let (store, pairs, history) = guarded(|| {
-            let config = sled::Config::new().path(&folder).cache_capacity(CACHE_BYTES).flush_every_ms(None);
+            let config =
+                sled::Config::new().path(&directory).cache_capacity(CACHE_BYTES).flush_every_ms(None);
             let store = open_once_unlocked(&config)?;
             let pairs = read_all(&store)?;
             let history = store.open_tree(HISTORY)?;
@@ -107,10 +108,10 @@ impl Worker {
             history.iter().try_for_each(|block| block.map(drop))?;
             Ok((store, pairs, history))
         })?;
-        if pairs.is_empty() && !folder.join(BEGUN).exists() {
+        if pairs.is_empty() && !directory.join(BEGUN).exists() {
             let empty = Catalog::default();
             guarded(|| self.write(&store, &pairs, &empty.to_pairs()))?;
-            File::create(folder.join(BEGUN)).map_err(Failure::Io)?;
+            File::create(directory.join(BEGUN)).map_err(Failure::Io)?;
             return Ok(Opened { store, catalog: empty, history });
         }
         let catalog = Catalog::from_pairs(pairs);
@@ -130,11 +131,11 @@ impl Worker {
         }
         store.apply_batch(batch)?;
         store.flush()?;
-        Ok(File::open(self.folder().join("db"))?.sync_data()?)
+        Ok(File::open(self.directory().join("db"))?.sync_data()?)
     }
 
     fn set_aside(&self, what: &str) -> Result<(), Failure> {
-        let free = (1_u64..).map(|n| self.data_folder.join(format!("{SET_ASIDE_PREFIX}{n}")));
+        let free = (1_u64..).map(|n| self.data_directory.join(format!("{SET_ASIDE_PREFIX}{n}")));
         let to = free.into_iter().find(|path| !path.exists()).expect("numbers do not run out");
         tracing::error!(
             reason = what,
@@ -142,11 +143,11 @@ impl Worker {
             "the node store is damaged: creating a new one. Locks are not affected, but this node's lock \
              history is lost"
         );
-        fs::rename(self.folder(), to).map_err(Failure::Io)
+        fs::rename(self.directory(), to).map_err(Failure::Io)
     }
 
-    fn folder(&self) -> PathBuf {
-        self.data_folder.join(FOLDER)
+    fn directory(&self) -> PathBuf {
+        self.data_directory.join(DIRECTORY)
     }
 }
 
@@ -208,11 +209,11 @@ fn read_all(store: &sled::Db) -> sled::Result<Pairs> {
 }
 
 /// A half-written `snap.*.generating`, which a crash may leave, would keep sled from opening.
-fn remove_half_written(folder: &Path) -> io::Result<()> {
-    if !folder.exists() {
+fn remove_half_written(directory: &Path) -> io::Result<()> {
+    if !directory.exists() {
         return Ok(());
     }
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "generating") {
             fs::remove_file(path)?;
@@ -221,8 +222,8 @@ fn remove_half_written(folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn count_set_aside(data_folder: &Path) -> u64 {
-    let Ok(entries) = fs::read_dir(data_folder) else { return 0 };
+fn count_set_aside(data_directory: &Path) -> u64 {
+    let Ok(entries) = fs::read_dir(data_directory) else { return 0 };
     let names = entries.flatten().map(|entry| entry.file_name());
     names.filter(|name| name.to_string_lossy().starts_with(SET_ASIDE_PREFIX)).count() as u64
 }

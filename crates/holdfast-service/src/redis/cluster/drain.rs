@@ -15,7 +15,7 @@ impl RedisService {
     /// Whether the connection still holds a recently acquired lock. False without a leader, because a release would
     /// fail anyway.
     pub async fn awaits_release(&self, caller: &RedisCaller, liveness: &ClientLiveness) -> bool {
-        let keys = liveness.latest_takes();
+        let keys = liveness.latest_acquires();
         if keys.is_empty() || self.serving_leader().is_none() {
             return false;
         }

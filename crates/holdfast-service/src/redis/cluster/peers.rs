@@ -15,7 +15,7 @@ use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
-use crate::question::{NoAnswer, Payload, Question};
+use crate::peer_query::{NoResponse, Payload, PeerQuery};
 use crate::redis::pubsub::channels::{Channels, Topic};
 use crate::redis::scripts::cache::ScriptCache;
 use crate::redis::waiters::key_listeners::{KeyListeners, Ticket};
@@ -50,28 +50,28 @@ pub struct MemberPort {
 /// Hashes of scripts, channels or patterns.
 type Names = Vec<Vec<u8>>;
 
-const ADDRESSES: Question<RedisAddresses, (), RedisAddresses> = Question::new(&[0], |own, ()| own.clone());
+const ADDRESSES: PeerQuery<RedisAddresses, (), RedisAddresses> = PeerQuery::new(&[0], |own, ()| own.clone());
 /// The text of the script with this hash.
-const SCRIPT: Question<ScriptCache, Vec<u8>, Option<Vec<u8>>> =
-    Question::new(&[1], |scripts, sha| scripts.get(&sha).map(|known| known.text().to_vec()));
-const HAS_SCRIPTS: Question<ScriptCache, Names, Vec<bool>> =
-    Question::new(&[2], |scripts, hashes| hashes.iter().map(|sha| scripts.get(sha).is_some()).collect());
-const LOAD_SCRIPT: Question<ScriptCache, Vec<u8>, ()> =
-    Question::new(&[3], |scripts, text| scripts.add_text(text.into()));
-const FLUSH_SCRIPTS: Question<ScriptCache, (), ()> = Question::new(&[4], |scripts, ()| scripts.clear());
-const FIRST_WAITER: Question<KeyListeners, Key, Option<Ticket>> =
-    Question::new(&[5], |listeners, list| listeners.first_waiter(&list));
+const SCRIPT: PeerQuery<ScriptCache, Vec<u8>, Option<Vec<u8>>> =
+    PeerQuery::new(&[1], |scripts, sha| scripts.get(&sha).map(|known| known.text().to_vec()));
+const HAS_SCRIPTS: PeerQuery<ScriptCache, Names, Vec<bool>> =
+    PeerQuery::new(&[2], |scripts, hashes| hashes.iter().map(|sha| scripts.get(sha).is_some()).collect());
+const LOAD_SCRIPT: PeerQuery<ScriptCache, Vec<u8>, ()> =
+    PeerQuery::new(&[3], |scripts, text| scripts.add_text(text.into()));
+const FLUSH_SCRIPTS: PeerQuery<ScriptCache, (), ()> = PeerQuery::new(&[4], |scripts, ()| scripts.clear());
+const FIRST_WAITER: PeerQuery<KeyListeners, Key, Option<Ticket>> =
+    PeerQuery::new(&[5], |listeners, list| listeners.first_waiter(&list));
 /// The subscriber count of each channel. This query and the following ones were added in cluster version 4.
-const SUBSCRIBERS: Question<Channels, Names, Vec<usize>> =
-    Question::new(&[6], |channels, names| channels.subscribers_of(&names));
+const SUBSCRIBERS: PeerQuery<Channels, Names, Vec<usize>> =
+    PeerQuery::new(&[6], |channels, names| channels.subscribers_of(&names));
 /// The number of subscriptions that a message on each channel reaches.
-const RECEIVERS: Question<Channels, Names, Vec<usize>> = Question::new(&[7], |channels, names| {
+const RECEIVERS: PeerQuery<Channels, Names, Vec<usize>> = PeerQuery::new(&[7], |channels, names| {
     let mut work_left = COUNTING_WORK_MAX;
     names.iter().map(|name| channels.receivers(name, &mut work_left)).collect()
 });
 /// The channels or patterns that match a pattern; none if they are too many.
-const NAMES: Question<Channels, (Topic, Vec<u8>), Option<Names>> =
-    Question::new(&[8], |channels, (topic, pattern)| channels.names(topic, &pattern));
+const NAMES: PeerQuery<Channels, (Topic, Vec<u8>), Option<Names>> =
+    PeerQuery::new(&[8], |channels, (topic, pattern)| channels.names(topic, &pattern));
 
 pub(crate) struct Peers {
     replica: NodeReplica,
@@ -123,9 +123,9 @@ impl Peers {
 
     /// Sets the flag of each hash whose script another member has.
     pub(crate) async fn find_scripts(&self, hashes: Vec<Vec<u8>>, exist: &mut [bool]) {
-        let mut answers = self.ask(HAS_SCRIPTS, &hashes);
-        while let Some(answer) = answers.next().await {
-            exist.iter_mut().zip(answer).for_each(|(exists, there)| *exists |= there);
+        let mut replies = self.ask(HAS_SCRIPTS, &hashes);
+        while let Some(response) = replies.next().await {
+            exist.iter_mut().zip(response).for_each(|(exists, there)| *exists |= there);
         }
     }
 
@@ -161,12 +161,12 @@ impl Peers {
     /// Asks all members for their addresses.
     pub(crate) async fn refresh(&self) {
         let asked = Instant::now();
-        let mut answers = ADDRESSES.ask(&self.replica, &(), TIMEOUT, &BTreeSet::new());
-        while let Some((node, answer)) = answers.next().await {
+        let mut replies = ADDRESSES.ask(&self.replica, &(), TIMEOUT, &BTreeSet::new());
+        while let Some((node, response)) = replies.next().await {
             let mut directory = self.directory();
             directory.silent.remove(&node);
-            if answer != Err(NoAnswer::Silent) {
-                directory.addresses.insert(node, (answer.unwrap_or_default(), Instant::now()));
+            if response != Err(NoResponse::Silent) {
+                directory.addresses.insert(node, (response.unwrap_or_default(), Instant::now()));
             } else if asked.elapsed() >= TIMEOUT / 2 {
                 directory.silent.insert(node);
             }
@@ -198,27 +198,29 @@ impl Peers {
     /// A best-effort query: yields the responses that arrive in time from members with a Redis port.
     fn ask<S: Send + Sync + 'static, Q: Payload, A: Payload>(
         &self,
-        question: Question<S, Q, A>,
+        peer_query: PeerQuery<S, Q, A>,
         argument: &Q,
     ) -> impl Stream<Item = A> + Unpin + use<S, Q, A> {
         let silent = self.directory().silent.clone();
-        question.ask(&self.replica, argument, TIMEOUT, &silent).filter_map(|(_, answer)| ready(answer.ok()))
+        peer_query
+            .ask(&self.replica, argument, TIMEOUT, &silent)
+            .filter_map(|(_, response)| ready(response.ok()))
     }
 
     /// Queries every member that has a Redis port. Fails with the id of a member that did not respond.
     async fn ask_all<Q: Payload, A: Payload>(
         &self,
-        question: Question<Channels, Q, A>,
+        peer_query: PeerQuery<Channels, Q, A>,
         argument: &Q,
     ) -> Result<Vec<A>, u64> {
         let all_understand = self.replica.cluster_version() >= ClusterVersion::FOURTH;
-        let mut answers = question.ask(&self.replica, argument, 2 * TIMEOUT, &BTreeSet::new());
+        let mut replies = peer_query.ask(&self.replica, argument, 2 * TIMEOUT, &BTreeSet::new());
         let mut all = Vec::new();
-        while let Some((node, answer)) = answers.next().await {
-            match answer {
-                Ok(answer) => all.push(answer),
+        while let Some((node, response)) = replies.next().await {
+            match response {
+                Ok(response) => all.push(response),
                 // An older version responds in the same way as a member without a Redis port.
-                Err(NoAnswer::NotUnderstood)
+                Err(NoResponse::NotUnderstood)
                     if all_understand || self.addresses_of(node).is_some_and(|its| its.redis.is_none()) => {}
                 Err(_) => return Err(node),
             }
@@ -231,9 +233,9 @@ impl Peers {
     }
 }
 
-fn add_up(mut sums: Vec<usize>, answers: Vec<Vec<usize>>) -> Vec<usize> {
-    for answer in answers {
-        for (sum, count) in sums.iter_mut().zip(answer) {
+fn add_up(mut sums: Vec<usize>, replies: Vec<Vec<usize>>) -> Vec<usize> {
+    for response in replies {
+        for (sum, count) in sums.iter_mut().zip(response) {
             *sum += count;
         }
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_access::Need;
+use holdfast_access::RequiredPermission;
 use holdfast_api::latest::ErrorCode;
 use holdfast_core::ClusterVersion;
 use holdfast_core::keys::Key;
@@ -58,7 +58,7 @@ impl RedisService {
 
     /// Whether [`Self::admit`] would succeed. Nothing is audited.
     pub fn is_known(&self, caller: &RedisCaller) -> bool {
-        self.service.may(&self.context(caller, ""), Need::Known)
+        self.service.may(&self.context(caller, ""), RequiredPermission::Known)
     }
 
     /// Checks the keys of a command that `MULTI` queues, so that a transaction does not run in part.
@@ -92,7 +92,12 @@ impl RedisService {
     }
 
     /// Audits lock attempts that were rejected because another cluster owns the name.
-    pub(crate) fn audit_foreign_takes(&self, caller: &RedisCaller, requests: &[Request], replies: &[Reply]) {
+    pub(crate) fn audit_foreign_acquires(
+        &self,
+        caller: &RedisCaller,
+        requests: &[Request],
+        replies: &[Reply],
+    ) {
         for (request, reply) in requests.iter().zip(replies) {
             if reply.error_kind() == Some(ErrorKind::WrongCluster) {
                 let context = self.context(caller, request.command.name);
@@ -134,7 +139,7 @@ impl RedisService {
         if operation == Operation::RunCommands {
             let upgraded =
                 within(deadline, self.service.replica.require_version(ClusterVersion::THIRD)).await?;
-            upgraded.map_err(|unanswered| reply_of(&unanswered.into()))?;
+            upgraded.map_err(|request_error| reply_of(&request_error.into()))?;
             call.timeout = deadline.saturating_duration_since(Instant::now());
             if call.timeout < COMMIT_TIME_MIN {
                 return Err(too_late());

@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// How many recently acquired locks are tracked per connection, for graceful shutdown.
-const LATEST_TAKES_MAX: usize = 16;
+const LATEST_ACQUIRES_MAX: usize = 16;
 
 /// State shared between a connection and its running call.
 #[derive(Debug, Default)]
@@ -26,7 +26,7 @@ pub struct ClientLiveness {
 struct State {
     is_gone: bool,
     taking: Taking,
-    latest_takes: VecDeque<Key>,
+    latest_acquires: VecDeque<Key>,
 }
 
 /// Whether the running call is about to acquire a lock or pop an element.
@@ -72,17 +72,17 @@ impl ClientLiveness {
     }
 
     /// Records the keys that the running call is about to acquire as locks.
-    pub(crate) fn note_takes(&self, keys: &[Key]) {
-        let latest = &mut self.state().latest_takes;
+    pub(crate) fn note_acquires(&self, keys: &[Key]) {
+        let latest = &mut self.state().latest_acquires;
         for key in keys {
             latest.retain(|other| other != key);
-            latest.truncate(LATEST_TAKES_MAX - 1);
+            latest.truncate(LATEST_ACQUIRES_MAX - 1);
             latest.push_front(key.clone());
         }
     }
 
-    pub(crate) fn latest_takes(&self) -> VecDeque<Key> {
-        self.state().latest_takes.clone()
+    pub(crate) fn latest_acquires(&self) -> VecDeque<Key> {
+        self.state().latest_acquires.clone()
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {

@@ -5,10 +5,10 @@ use std::pin::pin;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use holdfast_access::Need;
+use holdfast_access::RequiredPermission;
 use holdfast_core::work;
 use holdfast_redis::{Access, ErrorKind, REPLY_BYTES_MAX, Reply};
-use holdfast_replica::requests::{Consistency, KeyCall, Unanswered};
+use holdfast_replica::requests::{Consistency, KeyCall, RequestError};
 use tokio::time::{Instant, timeout_at};
 
 use super::channels::{Subscriber, Topic};
@@ -54,7 +54,7 @@ impl RedisService {
         let messages = subscriber.take_messages();
         let check = self.command_check(caller, "subscribe").filter(|_| subscriber.is_of(&self.channels));
         let Some(check) = check else { return messages };
-        let mut checked = check.require_need(Need::Known);
+        let mut checked = check.require_permission(RequiredPermission::Known);
         if subscriber.checked_revision.swap(check.revision(), Relaxed) != check.revision() {
             for topic in [Topic::Channel, Topic::Pattern] {
                 checked = checked.and_then(|()| require_all(&check, topic, &subscriber.names(topic)));
@@ -107,7 +107,7 @@ impl RedisService {
         let call = self.admit_as(caller, Operation::RunCommands, "pubsub").await?;
         let is_current =
             within(deadline, self.service.replica.read(Consistency::Linearizable, |_, _| ())).await?;
-        is_current.map_err(|unanswered| reply_of(&unanswered.into()))?;
+        is_current.map_err(|request_error| reply_of(&request_error.into()))?;
         Ok(call)
     }
 
@@ -121,7 +121,7 @@ impl RedisService {
     ) -> Result<BTreeSet<Vec<u8>>, Reply> {
         self.metrics().count_heavy();
         let caller = call.caller_name().unwrap_or_default();
-        let refusal = |overloaded: Unanswered| reply_of(&overloaded.into());
+        let refusal = |overloaded: RequestError| reply_of(&overloaded.into());
         let at_members = self.peer_query_permit(caller, deadline).await.map_err(refusal)?;
         let here = self.heavy_permit(&[caller, "pubsub"], deadline).await.map_err(refusal)?;
         let begun = Instant::now();
@@ -132,7 +132,7 @@ impl RedisService {
         let early = timeout_at(begun + time_of_work(work::MAX), &mut others).await;
         at_members.end_with_pause(begun.elapsed().min(time_of_work(work::MAX)));
         let others = match early {
-            Ok(answers) => answers,
+            Ok(replies) => replies,
             Err(_) => others.await,
         };
         let mut lists = others.map_err(not_counted)?;

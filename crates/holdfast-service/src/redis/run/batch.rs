@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use holdfast_redis::Reply;
 
-use super::absent::Absences;
-use super::job::{Answered, Job, JobKind};
+use super::job::{Job, JobKind, Replies};
+use super::upstream_cache::UpstreamCache;
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
 use crate::redis::connection::liveness::ClientLiveness;
@@ -27,7 +27,7 @@ impl RedisService {
         requests: &[Request],
         watches: &Watches,
         liveness: &Arc<ClientLiveness>,
-    ) -> Result<Answered, Reply> {
+    ) -> Result<Replies, Reply> {
         let deadline = caller.deadline();
         let call = self.admit_as(caller, Operation::RunCommands, requests[0].command.name).await?;
         let check_of = |request: &Request| self.command_check(caller, request.command.name);
@@ -40,29 +40,28 @@ impl RedisService {
             kind,
             liveness: liveness.clone(),
             deadline,
-            absences: Absences::default(),
+            upstream_cache: UpstreamCache::default(),
         });
         let begun = Instant::now();
         let result = self.commit_asking(&job).await;
         self.metrics().count_batch(begun.elapsed());
-        let (answered, failure) = match result {
+        let (replied, failure) = match result {
             Ok(done) => {
-                self.count_takes(done.takes, caller);
-                (done.answered, None)
+                self.count_acquires(done.acquires, caller);
+                (done.replied, None)
             }
             Err(failure) => {
                 // A refusal concerns only the first command, which has run alone.
                 let failed = if failure.is_refusal() { 1 } else { requests.len() };
                 let error = error_of(failure);
-                (Answered { replies: vec![reply_of(&error); failed], must_close: false }, Some(error.code()))
+                (Replies { replies: vec![reply_of(&error); failed], must_close: false }, Some(error.code()))
             }
         };
-        for check in
-            job.commands[..answered.replies.len()].iter().filter_map(|command| command.check.as_ref())
+        for check in job.commands[..replied.replies.len()].iter().filter_map(|command| command.check.as_ref())
         {
             check.finish(failure);
         }
-        self.audit_foreign_takes(caller, requests, &answered.replies);
-        Ok(answered)
+        self.audit_foreign_acquires(caller, requests, &replied.replies);
+        Ok(replied)
     }
 }

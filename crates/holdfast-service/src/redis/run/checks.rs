@@ -35,7 +35,7 @@ impl Job {
             JobKind::Batch { is_watching: true } if command.kind == Kind::Read => {
                 let key =
                     command.keys(&first.request.args).next().and_then(|name| Key::new(self.db, name).ok());
-                key.is_some_and(|key| is_own_take(draft, &key, &self.call))
+                key.is_some_and(|key| is_own_redis_lock(draft, &key, &self.call))
             }
             JobKind::Batch { .. } => command.only_ends_or_extends(),
             JobKind::Transaction(_) => false,
@@ -44,6 +44,6 @@ impl Job {
     }
 }
 
-pub(super) fn is_own_take(draft: &Draft, key: &Key, call: &KeyCall) -> bool {
+pub(super) fn is_own_redis_lock(draft: &Draft, key: &Key, call: &KeyCall) -> bool {
     draft.taker(key).is_some_and(|(owner, ..)| owner.caller() == call.caller_name())
 }

@@ -6,7 +6,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use holdfast_core::keys::Draft;
 use holdfast_lua::{Outcome, Shortfall};
-use holdfast_redis::{Environment, ErrorKind, Eval, Kind, Reply, Rights, execute, execute_stateless};
+use holdfast_redis::{Environment, ErrorKind, Eval, Kind, Permissions, Reply, execute, execute_stateless};
 
 use crate::checks::CommandCheck;
 use crate::redis::connection::caller::{RedisCaller, Request};
@@ -77,14 +77,14 @@ impl RedisService {
 
     /// Creates a command environment with all permissions.
     pub(crate) fn environment(&self, db: u8) -> Environment {
-        static ALL_RIGHTS: LazyLock<Rights> = LazyLock::new(|| Arc::new(|_, _| true));
+        static ALL_PERMISSIONS: LazyLock<Permissions> = LazyLock::new(|| Arc::new(|_, _| true));
         let wall_clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let channels = self.channels.clone();
         Environment {
             db,
             wall_clock_ms: wall_clock.as_millis().try_into().unwrap_or(i64::MAX),
             may_flush: self.options.allows_flush,
-            rights: ALL_RIGHTS.clone(),
+            permissions: ALL_PERMISSIONS.clone(),
             subscribers: Arc::new(move |channel, work_left| channels.receivers(channel, work_left)),
         }
     }
@@ -97,7 +97,7 @@ impl RedisService {
         caller: Option<&str>,
     ) -> Outcome {
         if let Some(check) = command.check.clone() {
-            environment.rights = Arc::new(move |access, name| check.allows(access, name));
+            environment.permissions = Arc::new(move |access, name| check.allows(access, name));
         }
         let begun = Instant::now();
         let mut outcome = match &command.script {

@@ -6,7 +6,7 @@ use holdfast_core::keys::Draft;
 use holdfast_redis::{ErrorKind, Reply};
 
 use super::command::PreparedCommand;
-use super::job::{Answered, Done, Job, JobKind};
+use super::job::{Done, Job, JobKind, Replies};
 use crate::redis::state::RedisService;
 
 /// The maximum total size of a transaction's replies.
@@ -57,18 +57,18 @@ impl Job {
             let before = draft.checkpoint();
             let outcome =
                 redis.execute_command(command, draft, &mut environment, self.call.caller_name()).await;
-            done.takes.note_refused(draft, environment.db, command, &outcome.reply, before);
+            done.acquires.note_refused(draft, environment.db, command, &outcome.reply, before);
             reply_bytes += outcome.reply.size();
             script_time += outcome.processor_time;
-            done.answered.must_close |= outcome.must_close;
-            done.answered.replies.push(outcome.reply);
+            done.replied.must_close |= outcome.must_close;
+            done.replied.replies.push(outcome.reply);
             if let JobKind::Transaction(_) = self.kind
                 && let Some(limit) = limit_met(draft, reply_bytes, script_time)
             {
                 let why = format!("Transaction discarded because of: {limit}");
-                let answered = Answered { replies: Vec::new(), ..done.answered };
+                let replied = Replies { replies: Vec::new(), ..done.replied };
                 return Done {
-                    answered,
+                    replied,
                     refusal: Some(Reply::failure(ErrorKind::ExecAbort, why)),
                     ..Done::default()
                 };

@@ -18,7 +18,7 @@ use futures_util::stream::FuturesUnordered;
 use holdfast_core::CallerName;
 use holdfast_core::keys::{Checkpoint, Draft, Effect, Key};
 use holdfast_redis::Reply;
-use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall, TransactFailure, Unanswered};
+use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall, RequestError, TransactFailure};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout_at};
@@ -75,21 +75,21 @@ struct QueuedJob {
 
 pub(super) enum Entered<'a> {
     First(First<'a>),
-    Queued(Place),
+    Queued(QueueSlot),
 }
 
 /// A guard for a group's first job, which commits alone. Dropping it starts the queued jobs.
 pub(super) struct First<'a>(&'a CommitGroups, GroupId);
 
 /// A place in the queue of a group.
-pub(super) struct Place(oneshot::Receiver<Outcome>);
+pub(super) struct QueueSlot(oneshot::Receiver<Outcome>);
 
-impl Place {
+impl QueueSlot {
     pub(super) async fn outcome(self, deadline: Instant) -> Outcome {
         match timeout_at(deadline + VERDICT_MARGIN, self.0).await {
             Ok(Ok(outcome)) => outcome,
             Ok(Err(_)) | Err(_) => {
-                Some(Err(Unanswered::UnknownOutcome("the commit timed out".into()).into()))
+                Some(Err(RequestError::UnknownOutcome("the commit timed out".into()).into()))
             }
         }
     }
@@ -105,7 +105,7 @@ impl CommitGroups {
             Entry::Occupied(mut queue) => {
                 let (outcome, receiver) = oneshot::channel();
                 queue.get_mut().push_back(QueuedJob { job: job.clone(), outcome });
-                Entered::Queued(Place(receiver))
+                Entered::Queued(QueueSlot(receiver))
             }
         }
     }
@@ -194,7 +194,7 @@ impl RedisService {
             // A job that is too heavy runs alone.
             let mut done = self.run_job(&mut draft, &queued.job, Budget::Light).await.ok();
             let is_closed = done.as_ref().is_some_and(Done::closes_draft);
-            let mut replies = done.iter().flat_map(|done| &done.answered.replies);
+            let mut replies = done.iter().flat_map(|done| &done.replied.replies);
             if draft.needs_author_since(start) || replies.any(Reply::awaits_fence) {
                 draft.roll_back(start);
                 queued.job.liveness.begin_call();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use holdfast_core::keys::Draft;
 use holdfast_redis::Reply;
-use holdfast_replica::requests::{COMMIT_TIME_MIN, TransactFailure, Unanswered};
+use holdfast_replica::requests::{COMMIT_TIME_MIN, RequestError, TransactFailure};
 use holdfast_replica::runtime::Overload;
 use tokio::time::{Instant, timeout_at};
 
@@ -41,13 +41,13 @@ pub(super) enum JobClass {
 impl JobClass {
     /// Classifies a job by what it read before it exceeded the light budget.
     pub(super) fn of(draft: &Draft) -> Self {
-        if draft.has_read_a_take() { Self::Locks } else { Self::Other }
+        if draft.has_read_a_redis_lock() { Self::Locks } else { Self::Other }
     }
 }
 
 /// Why a run was abandoned without effect.
 enum GivenUp {
-    NoPermit(Unanswered),
+    NoPermit(RequestError),
     /// The replies are too large for [`JobClass::Locks`], which does not wait for free memory.
     LargeReplies,
 }
@@ -90,7 +90,7 @@ impl RedisService {
         let permit = self.permit_for(job, class, run).await.map_err(GivenUp::NoPermit)?;
         let done =
             self.run_job(draft, job, Budget::Heavy).await.expect("no job is too heavy for this budget");
-        let reply_bytes: usize = done.answered.replies.iter().map(Reply::size).sum();
+        let reply_bytes: usize = done.replied.replies.iter().map(Reply::size).sum();
         let memory = self.unread.reserve(reply_bytes + draft.work_of_commit() as usize);
         permit.end_with_pause(time_of_work(draft.work()));
         if class == JobClass::Locks && reply_bytes > RENEWAL_REPLY_BYTES_MAX {
@@ -99,7 +99,7 @@ impl RedisService {
         Ok((done, memory))
     }
 
-    async fn permit_for(&self, job: &Job, class: JobClass, run: u32) -> Result<Permit, Unanswered> {
+    async fn permit_for(&self, job: &Job, class: JobClass, run: u32) -> Result<Permit, RequestError> {
         let throttle = &self.heavy_throttles.by_class[class as usize];
         let caller = job.call.caller_name().unwrap_or_default();
         if run > 1 {
@@ -107,13 +107,19 @@ impl RedisService {
             return Ok(throttle.wait(&[caller]).await);
         }
         match class {
-            JobClass::Locks => self.in_time(job.deadline, throttle.wait(&[caller, &job.signature()])).await,
+            JobClass::Locks => {
+                self.with_deadline(job.deadline, throttle.wait(&[caller, &job.signature()])).await
+            }
             JobClass::Other => self.heavy_permit(&[caller, &job.signature()], job.deadline).await,
         }
     }
 
     /// Waits for a [`JobClass::Other`] permit, and for enough free memory for a large reply.
-    pub(crate) async fn heavy_permit(&self, queue: &[&str], deadline: Instant) -> Result<Permit, Unanswered> {
+    pub(crate) async fn heavy_permit(
+        &self,
+        queue: &[&str],
+        deadline: Instant,
+    ) -> Result<Permit, RequestError> {
         let with_room = async {
             loop {
                 self.unread.room().await;
@@ -123,7 +129,7 @@ impl RedisService {
                 }
             }
         };
-        self.in_time(deadline, with_room).await
+        self.with_deadline(deadline, with_room).await
     }
 
     /// Waits for a permit to send an expensive query to the other members.
@@ -131,16 +137,16 @@ impl RedisService {
         &self,
         caller: &str,
         deadline: Instant,
-    ) -> Result<Permit, Unanswered> {
-        self.in_time(deadline, self.heavy_throttles.peer_queries.wait(&[caller])).await
+    ) -> Result<Permit, RequestError> {
+        self.with_deadline(deadline, self.heavy_throttles.peer_queries.wait(&[caller])).await
     }
 
     /// Waits for a permit, but gives up early enough to leave time for the run and its commit.
-    async fn in_time(
+    async fn with_deadline(
         &self,
         deadline: Instant,
         permit: impl Future<Output = Permit>,
-    ) -> Result<Permit, Unanswered> {
+    ) -> Result<Permit, RequestError> {
         let permit = timeout_at(deadline - 2 * COMMIT_TIME_MIN, permit).await;
         permit.map_err(|_| self.service.replica.overloaded(Overload::HeavyCommands))
     }

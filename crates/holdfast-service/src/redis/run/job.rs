@@ -12,9 +12,9 @@ use holdfast_redis::Reply;
 use holdfast_replica::requests::KeyCall;
 use tokio::time::Instant;
 
-use super::absent::Absences;
+use super::acquires::AcquireCounts;
 use super::command::PreparedCommand;
-use super::takes::TakeCounts;
+use super::upstream_cache::UpstreamCache;
 use crate::redis::connection::liveness::ClientLiveness;
 use crate::redis::state::RedisService;
 use crate::redis::waiters::key_listeners::Watches;
@@ -31,7 +31,7 @@ pub(super) struct Job {
     pub(super) kind: JobKind,
     pub(super) liveness: Arc<ClientLiveness>,
     pub(super) deadline: Instant,
-    pub(super) absences: Absences,
+    pub(super) upstream_cache: UpstreamCache,
 }
 
 pub(super) enum JobKind {
@@ -89,7 +89,7 @@ impl Job {
         done.refusal = done.refusal.or_else(|| self.check_effects(draft, commands, start).err());
         if done.refusal.is_some() {
             draft.roll_back(start);
-            done.takes = TakeCounts::default();
+            done.acquires = AcquireCounts::default();
         } else if draft.has_taken_since(start) {
             done.taking_commands = commands.len();
         }
@@ -111,14 +111,14 @@ impl Job {
             let start = draft.checkpoint();
             let done = match self.run_atomically(redis, draft, std::slice::from_ref(command), budget).await {
                 Ok(done) => done,
-                Err(TooHeavy) if all.answered.replies.is_empty() => return Err(TooHeavy),
+                Err(TooHeavy) if all.replied.replies.is_empty() => return Err(TooHeavy),
                 Err(TooHeavy) => break,
             };
             if start != batch_start && drops_pushed_list(draft, batch_start, start) {
                 draft.roll_back(start);
                 break;
             }
-            if !done.unasked.is_empty() && !all.answered.replies.is_empty() {
+            if !done.unasked.is_empty() && !all.replied.replies.is_empty() {
                 break;
             }
             let closes_draft = done.closes_draft();
@@ -158,7 +158,7 @@ impl Budget {
 
 /// The replies to commands that have run together.
 #[derive(Debug, Default)]
-pub struct Answered {
+pub struct Replies {
     /// In the order of the commands.
     pub replies: Vec<Reply>,
     /// A script could not be interrupted in time. Its connection should end.
@@ -168,12 +168,12 @@ pub struct Answered {
 /// The result of a job, or of one of its commands.
 #[derive(Default)]
 pub(super) struct Done {
-    pub(super) answered: Answered,
+    pub(super) replied: Replies,
     /// Replaces all replies if the commands were rejected without effect.
     pub(super) refusal: Option<Reply>,
     /// Keys to look up in the [other store](super::absent) before the commands can run.
     pub(super) unasked: Vec<Key>,
-    pub(super) takes: TakeCounts,
+    pub(super) acquires: AcquireCounts,
     /// A transaction may have selected another database.
     pub(super) db: u8,
     /// Whether a release exceeded the key space's size limit.
@@ -186,17 +186,17 @@ impl Done {
     /// Whether no further command may run on the same draft.
     pub(super) fn closes_draft(&self) -> bool {
         // The fencing token is read after the commit, so no later command may release the lock first.
-        self.uses_reserve || self.answered.must_close || self.answered.replies.iter().any(Reply::awaits_fence)
+        self.uses_reserve || self.replied.must_close || self.replied.replies.iter().any(Reply::awaits_fence)
     }
 
     /// Adds the next command of a batch.
     fn append(&mut self, mut next: Self) {
-        self.answered.replies.extend(next.refusal.or(next.answered.replies.pop()));
-        self.answered.must_close = next.answered.must_close;
+        self.replied.replies.extend(next.refusal.or(next.replied.replies.pop()));
+        self.replied.must_close = next.replied.must_close;
         self.unasked = next.unasked;
         self.uses_reserve = next.uses_reserve;
         self.taking_commands += next.taking_commands;
-        self.takes.add_refused(next.takes);
+        self.acquires.add_refused(next.acquires);
     }
 }
 

@@ -7,12 +7,12 @@ use std::future::ready;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use holdfast_core::keys::{Draft, Key, TakeFence};
+use holdfast_core::keys::{Draft, Key, RedisLockFence};
 use holdfast_redis::Reply;
-use holdfast_replica::requests::{COMMIT_TIME_MIN, CallFailure, TransactFailure, Unanswered};
+use holdfast_replica::requests::{COMMIT_TIME_MIN, CallFailure, RequestError, TransactFailure};
 use tokio::time::{Instant, sleep};
 
-use super::group_commit::{Entered, GroupId, Place};
+use super::group_commit::{Entered, GroupId, QueueSlot};
 use super::heavy::JobClass;
 use super::job::{Budget, Done, Job, TooHeavy};
 use crate::redis::state::RedisService;
@@ -23,7 +23,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 enum Tried {
     Done(Done),
     TooHeavy(JobClass),
-    InGroup(Place),
+    InGroup(QueueSlot),
 }
 
 impl RedisService {
@@ -45,16 +45,16 @@ impl RedisService {
                     budget = Budget::FirstLight;
                 }
                 // A disconnected client cannot retry its release, so retry here. Its lock attempts will fail.
-                Err(TransactFailure::Failed(CallFailure::Unanswered(
-                    Unanswered::NoLeader(_) | Unanswered::Overloaded(_),
+                Err(TransactFailure::Failed(CallFailure::RequestError(
+                    RequestError::NoLeader(_) | RequestError::Overloaded(_),
                 ))) if job.liveness.is_gone() && Instant::now() + COMMIT_TIME_MIN < job.deadline => {
                     sleep(RETRY_DELAY).await;
                 }
                 Err(failure) => return Err(failure),
             }
         };
-        if done.answered.replies.iter().any(Reply::awaits_fence) {
-            done.answered.replies = Box::pin(self.with_fences(job, &done.answered.replies)).await?;
+        if done.replied.replies.iter().any(Reply::awaits_fence) {
+            done.replied.replies = Box::pin(self.with_fences(job, &done.replied.replies)).await?;
         }
         Ok(done)
     }
@@ -90,12 +90,12 @@ impl RedisService {
     }
 
     /// Fills in the fencing tokens of the locks that the job acquired, or null if a lock is no longer held.
-    async fn with_fences(&self, job: &Job, replies: &[Reply]) -> Result<Vec<Reply>, Unanswered> {
+    async fn with_fences(&self, job: &Job, replies: &[Reply]) -> Result<Vec<Reply>, RequestError> {
         let replica = &self.service.replica;
         let own = replica.taker_connection(job.call.connection);
         let read = |mut draft: Draft| {
             let mut fence_of = |key: &Key| match (draft.fence(key), draft.taker(key)) {
-                (Some(TakeFence::Known(fence)), Some((_, taker, _))) if taker == own => {
+                (Some(RedisLockFence::Known(fence)), Some((_, taker, _))) if taker == own => {
                     Reply::Integer(fence.0.cast_signed())
                 }
                 _ => Reply::Null,
@@ -110,6 +110,6 @@ impl RedisService {
         replica
             .transact(&job.call_now(), read)
             .await
-            .map_err(|failure| Unanswered::UnknownOutcome(failure.to_string()))
+            .map_err(|failure| RequestError::UnknownOutcome(failure.to_string()))
     }
 }

@@ -26,8 +26,8 @@ impl RedisService {
         } else {
             job.run(self, draft, budget).await?
         };
-        done.takes.granted.extend(draft.taken().cloned());
-        job.liveness.note_takes(&done.takes.granted);
+        done.acquires.granted.extend(draft.taken().cloned());
+        job.liveness.note_acquires(&done.acquires.granted);
         job.liveness.set_taking(match done.taking_commands {
             0 => Taking::Nothing,
             count if count == job.commands.len() => Taking::OnlyLocks,

@@ -8,9 +8,9 @@ use holdfast_core::keys::{Draft, Key};
 use holdfast_redis::{Access, Reply};
 use holdfast_replica::requests::KeyCall;
 
-use super::absent::Absences;
-use super::checks::is_own_take;
-use super::job::{Answered, Job, JobKind};
+use super::checks::is_own_redis_lock;
+use super::job::{Job, JobKind, Replies};
+use super::upstream_cache::UpstreamCache;
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
@@ -60,7 +60,7 @@ impl RedisService {
             // Earlier changes must not count against the transaction.
             draft.require_read_index();
             let stamps: Vec<_> = keys.iter().map(|key| draft.stamp(key)).collect();
-            let may_release = keys.iter().any(|key| is_own_take(&draft, key, call));
+            let may_release = keys.iter().any(|key| is_own_redis_lock(&draft, key, call));
             let revision = draft.revision();
             ready((draft, (revision, stamps, may_release)))
         };
@@ -82,7 +82,7 @@ impl RedisService {
         requests: &[Request],
         watches: Watches,
         liveness: &Arc<ClientLiveness>,
-    ) -> Result<Answered, Reply> {
+    ) -> Result<Replies, Reply> {
         let deadline = caller.deadline();
         let call = self.admit_as(caller, Operation::RunCommands, "exec").await?;
         let check = self.command_check(caller, "exec");
@@ -96,7 +96,7 @@ impl RedisService {
             kind,
             liveness: liveness.clone(),
             deadline,
-            absences: Absences::default(),
+            upstream_cache: UpstreamCache::default(),
         });
         let result = self.commit_asking(&job).await.map_err(error_of);
         check.inspect(|check| check.finish(result.as_ref().err().map(|error| error.code())));
@@ -104,9 +104,9 @@ impl RedisService {
         if let Some(refusal) = done.refusal {
             return Err(refusal);
         }
-        self.count_takes(done.takes, caller);
-        self.audit_foreign_takes(caller, requests, &done.answered.replies);
+        self.count_acquires(done.acquires, caller);
+        self.audit_foreign_acquires(caller, requests, &done.replied.replies);
         caller.db = done.db;
-        Ok(done.answered)
+        Ok(done.replied)
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use holdfast_lua::{Script, sha1_hex};
 use parking_lot::{Mutex, MutexGuard};
 
-use super::spring::{SpringKeys, is_take_of_spring};
+use super::spring::{SpringKeys, is_acquire_of_spring};
 
 /// The cache capacity. The least recently used script is evicted.
 const SCRIPTS_MAX: usize = 1_000;
@@ -37,7 +37,7 @@ pub(crate) struct CachedScript {
     pub(crate) script: Script,
     /// Whether the script looks as if it acquires a lock. Only counters and warnings depend on this guess.
     pub(crate) may_take: bool,
-    pub(super) is_take_of_spring: bool,
+    pub(super) is_acquire_of_spring: bool,
 }
 
 impl Known {
@@ -67,8 +67,8 @@ impl ScriptCache {
 
     pub(crate) fn add(&self, script: Script) -> CachedScript {
         let cached = CachedScript {
-            may_take: has_words_of_a_take(script.text()),
-            is_take_of_spring: is_take_of_spring(script.text()),
+            may_take: has_words_of_an_acquire(script.text()),
+            is_acquire_of_spring: is_acquire_of_spring(script.text()),
             script,
         };
         self.insert(cached.script.sha(), Known::Compiled(cached.clone()));
@@ -95,7 +95,7 @@ impl ScriptCache {
 }
 
 /// Guesses whether a script acquires a lock. An acquire creates a key, whereas renewals and releases do not.
-fn has_words_of_a_take(text: &[u8]) -> bool {
+fn has_words_of_an_acquire(text: &[u8]) -> bool {
     let text = String::from_utf8_lossy(text).to_ascii_lowercase();
     let has = |commands: &[&str]| text.split(['\'', '"']).any(|word| commands.contains(&word));
     let creates = has(&["set", "setex", "psetex", "mset", "hset", "hincrby", "sadd", "zadd"]);
@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn a_script_that_creates_a_key_counts_as_an_acquire_but_a_renewal_or_release_does_not() {
-        for (text, is_take) in [
+        for (text, is_redis_lock) in [
             ("return redis.call('SET', KEYS[1], ARGV[1], 'NX')", true),
             (r#"if not redis.call("get", KEYS[1]) then redis.call("set", KEYS[1], ARGV[1]) end"#, true),
             (
@@ -124,7 +124,7 @@ mod tests {
                 false,
             ),
         ] {
-            assert_eq!(has_words_of_a_take(text.as_bytes()), is_take, "{text}");
+            assert_eq!(has_words_of_an_acquire(text.as_bytes()), is_redis_lock, "{text}");
         }
     }
 

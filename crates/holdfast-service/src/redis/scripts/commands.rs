@@ -59,8 +59,8 @@ impl RedisService {
                 }
             },
         };
-        if cached.is_take_of_spring {
-            self.scripts.spring_keys.note_take(&eval);
+        if cached.is_acquire_of_spring {
+            self.scripts.spring_keys.note_acquire(&eval);
         }
         Ok((cached, eval))
     }

@@ -11,7 +11,7 @@ use holdfast_redis::Eval;
 use parking_lot::Mutex;
 
 /// The hash of Spring's lock script without whitespace, which is all that differs between versions 5.5 and 7.2.
-const TAKE_SHA: &str = "24aee725b660b827665b6213618f943f232db593";
+const ACQUIRE_SHA: &str = "24aee725b660b827665b6213618f943f232db593";
 /// Beyond this limit, the least recently used instance is evicted.
 const INSTANCES_MAX: usize = 1_024;
 const UUID_LEN: usize = 36;
@@ -33,8 +33,8 @@ impl SpringKeys {
         self.0.lock().iter().any(|instance| key.starts_with(&instance.prefix))
     }
 
-    /// Records a call of Spring's lock script, as identified by [`is_take_of_spring`].
-    pub(super) fn note_take(&self, eval: &Eval) {
+    /// Records a call of Spring's lock script, as identified by [`is_acquire_of_spring`].
+    pub(super) fn note_acquire(&self, eval: &Eval) {
         if let ([key], [token, ..]) = (&eval.keys[..], &eval.arguments[..])
             && let Ok(token) = <[u8; UUID_LEN]>::try_from(&token[..])
             && key.len() <= Key::LEN_MAX
@@ -55,10 +55,10 @@ impl SpringKeys {
     }
 }
 
-pub(super) fn is_take_of_spring(text: &[u8]) -> bool {
+pub(super) fn is_acquire_of_spring(text: &[u8]) -> bool {
     let mut text = text.to_vec();
     text.retain(|byte| !byte.is_ascii_whitespace());
-    sha1_hex(&text) == TAKE_SHA
+    sha1_hex(&text) == ACQUIRE_SHA
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! A node's migration state, its queries to other members, and its background tasks.
 
+mod direct_writes;
 mod health;
 mod left_behind;
 mod maintenance;
@@ -7,7 +8,6 @@ mod members;
 mod observation;
 mod probe;
 mod state;
-mod strays;
 mod traffic;
 
 pub use self::health::UpstreamMetrics;

@@ -16,4 +16,4 @@ pub(super) use self::patterns::{Patterns, name_some, printable};
 pub(super) use self::reading::{Digest, RemoteKey, digests_command, parse_digests};
 pub(super) use self::sentinels::Master;
 pub(super) use self::watcher::{Evidence, Watcher, Write};
-pub(super) use self::writing::{MoveId, Receipts, Replacement, Writer};
+pub(super) use self::writing::{MigrationId, Receipts, Replacement, Writer};

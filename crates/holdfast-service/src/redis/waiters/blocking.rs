@@ -54,7 +54,7 @@ struct Pop<'a> {
 enum Look {
     /// The lists that have an element, in the order of the command.
     Filled(Vec<Key>),
-    Answered(Reply),
+    Replies(Reply),
 }
 
 impl RedisService {
@@ -81,7 +81,7 @@ impl RedisService {
         let (signal, mut signalled) = mpsc::channel(1);
         loop {
             let filled = match self.look(&pop, turn.take()).await? {
-                Look::Answered(reply) => return Ok(reply),
+                Look::Replies(reply) => return Ok(reply),
                 Look::Filled(keys) => keys,
             };
             let overtime = if filled.is_empty() { Duration::ZERO } else { TURN_OVERTIME };
@@ -136,7 +136,7 @@ impl RedisService {
         }
         let now =
             within(deadline, self.service.replica.read(Consistency::Linearizable, |_, now| now)).await?;
-        let now = now.map_err(|unanswered| reply_of(&unanswered.into()))?;
+        let now = now.map_err(|request_error| reply_of(&request_error.into()))?;
         let sources = BlockingPop(&request.args).sources().iter();
         Ok(Pop {
             caller,
@@ -222,7 +222,7 @@ impl RedisService {
         if let Some(check) = check
             && let Err(error) = command.keys(args).try_for_each(|name| check.require(Access::Write, name))
         {
-            return Look::Answered(reply_of(&error));
+            return Look::Replies(reply_of(&error));
         }
         let mut environment = self.environment(pop.caller.db);
         let start = draft.checkpoint();
@@ -232,12 +232,10 @@ impl RedisService {
         filled.retain(|key| matches!(draft.peek(key), Found::Value(Value::List(_))));
         // As in Redis, a key of another type does not wake a blocked client.
         if whole.is_error() && !(pop.has_blocked && filled.is_empty()) {
-            return Look::Answered(whole);
+            return Look::Replies(whole);
         }
         match turn.filter(|key| filled.contains(key)) {
-            Some(key) => {
-                Look::Answered(execute(draft, &BlockingPop(args).only(key.name()), &mut environment))
-            }
+            Some(key) => Look::Replies(execute(draft, &BlockingPop(args).only(key.name()), &mut environment)),
             None => Look::Filled(filled),
         }
     }

@@ -6,11 +6,13 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand, ValueEnum};
-use holdfast_access::{ApiKey, Baseline, Basis, Change, Decision, Need, Policy, Right, Rules, TEXT_LEN_MAX};
+use holdfast_access::{
+    ApiKey, Baseline, Basis, Change, Decision, Permission, Policy, RequiredPermission, Rules, TEXT_LEN_MAX,
+};
 use holdfast_client::Answer;
 use holdfast_client::api::{AccessApplied, AccessText, parse_lock_name};
 
-use crate::api::{ClientArgs, OutputArgs, answer, client};
+use crate::api::{ClientArgs, OutputArgs, client, response};
 use crate::output;
 use crate::output::exit::{Failure, OTHER, note};
 use crate::process::runtime;
@@ -73,7 +75,7 @@ pub(crate) struct TryAccessArgs {
     /// The name of a section or of a client certificate, or `anybody`
     caller: String,
     /// The permission to check
-    right: TriedRight,
+    right: TriedPermission,
     /// The lock, for read, hold and operate
     #[arg(required_if_eq_any = [("right", "read"), ("right", "hold"), ("right", "operate")])]
     lock: Option<String>,
@@ -85,7 +87,7 @@ pub(crate) struct TryAccessArgs {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-pub(crate) enum TriedRight {
+pub(crate) enum TriedPermission {
     Read,
     Hold,
     Operate,
@@ -104,7 +106,7 @@ pub(crate) fn run(command: AccessCommand) -> Result<(), Failure> {
         AccessCommand::Show(args) => show(&args),
         AccessCommand::Diff(args) => diff(&args),
         AccessCommand::Apply(args) => apply(&args),
-        AccessCommand::Try(args) => try_right(&args),
+        AccessCommand::Try(args) => try_permission(&args),
         AccessCommand::Key(args) => key(&args),
     }
 }
@@ -150,7 +152,7 @@ fn apply(args: &ApplyAccessArgs) -> Result<(), Failure> {
         old.as_ref().map(|old| changed_defaults(&args.client, old.as_ref(), &policy)).unwrap_or_default();
     let changes = lines(&defaults) + &lines(&holdfast_access::diff(old.flatten().as_ref(), &policy));
     let client = client(&args.client)?;
-    answer(client.apply_access(&text, replaces), &args.output, |applied: &AccessApplied| {
+    response(client.apply_access(&text, replaces), &args.output, |applied: &AccessApplied| {
         let mut report = match is_unchanged {
             true => format!("revision {} already has this policy", applied.revision),
             false => format!("{changes}revision {} replaces revision {replaces}", applied.revision),
@@ -189,8 +191,8 @@ fn warn_of_defaults(changes: &[Change]) {
     }
 }
 
-fn try_right(args: &TryAccessArgs) -> Result<(), Failure> {
-    let need = need_of(args)?;
+fn try_permission(args: &TryAccessArgs) -> Result<(), Failure> {
+    let required = required_by(args)?;
     let (text, policy) = match &args.file {
         Some(file) => read(file)?,
         None => {
@@ -202,7 +204,7 @@ fn try_right(args: &TryAccessArgs) -> Result<(), Failure> {
         }
     };
     let rules = Rules { baseline: Baseline::Proven, policy: Some(policy) };
-    if let Decision::Allowed(Basis::Line(line)) = rules.assume(&args.caller).decide(need) {
+    if let Decision::Allowed(Basis::Line(line)) = rules.assume(&args.caller).decide(required) {
         return output::line(&format!(
             "yes: line {line}: {}",
             text.lines().nth(line - 1).unwrap_or_default().trim()
@@ -213,17 +215,17 @@ fn try_right(args: &TryAccessArgs) -> Result<(), Failure> {
     Err(Failure::already_written(OTHER))
 }
 
-fn need_of(args: &TryAccessArgs) -> Result<Need<'_>, Failure> {
-    let right = match args.right {
-        TriedRight::Admin => return Ok(Need::Admin),
-        TriedRight::Metrics => return Ok(Need::Metrics),
-        TriedRight::Read => Right::Read,
-        TriedRight::Hold => Right::Hold,
-        TriedRight::Operate => Right::Operate,
+fn required_by(args: &TryAccessArgs) -> Result<RequiredPermission<'_>, Failure> {
+    let permission = match args.right {
+        TriedPermission::Admin => return Ok(RequiredPermission::Admin),
+        TriedPermission::Metrics => return Ok(RequiredPermission::Metrics),
+        TriedPermission::Read => Permission::Read,
+        TriedPermission::Hold => Permission::Hold,
+        TriedPermission::Operate => Permission::Operate,
     };
     let lock = args.lock.as_deref().unwrap_or_default();
     parse_lock_name("LOCK", lock).map_err(|error| Failure::usage(error.to_string()))?;
-    Ok(Need::Lock(right, lock))
+    Ok(RequiredPermission::Lock(permission, lock))
 }
 
 fn key(args: &KeyArgs) -> Result<(), Failure> {

@@ -26,15 +26,15 @@ pub(crate) enum CertsCommand {
     /// Create a certificate directory for a node
     Node {
         #[command(flatten)]
-        folder: FolderArgs,
+        directory: DirectoryArgs,
         /// DNS names and IP addresses by which clients reach the node; NAME and localhost are always included
         #[arg(long, value_name = "HOST,HOST,…", value_delimiter = ',')]
         host: Vec<String>,
     },
     /// Create a certificate directory for an application
-    Client(FolderArgs),
+    Client(DirectoryArgs),
     /// Create a certificate directory for an operator with full access, valid for 7 days by default
-    Operator(FolderArgs),
+    Operator(DirectoryArgs),
     /// Replace the certificates that expire within 30 days, with the same names, and update each directory's revoked.crl
     Renew {
         /// A certificate directory, or the parent of several
@@ -62,7 +62,7 @@ pub(crate) enum CertsCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct FolderArgs {
+pub(crate) struct DirectoryArgs {
     /// The name in the certificate
     name: String,
     /// The directory to write ca.crt, revoked.crl, tls.crt and tls.key to [default: NAME]
@@ -97,18 +97,22 @@ fn parse_lifetime(text: &str) -> Result<Duration, String> {
 pub(crate) fn run(command: CertsCommand) -> Result<(), Failure> {
     match command {
         CertsCommand::Ca(args) => create_ca(&args),
-        CertsCommand::Node { folder, host } => {
+        CertsCommand::Node { directory, host } => {
             let hosts: Vec<_> = host.iter().map(String::as_str).filter(|host| !host.is_empty()).collect();
-            create_folder(Subject::node(&folder.name, &hosts), &folder)
+            create_directory(Subject::node(&directory.name, &hosts), &directory)
         }
-        CertsCommand::Client(args) => create_folder(Subject::client(&args.name), &args),
-        CertsCommand::Operator(args) => create_folder(Subject::operator(&args.name), &args),
-        CertsCommand::Renew { folder, all: true, signing, .. } => renew(&folder, Renewal::All, &signing),
-        CertsCommand::Renew { folder, scheduled: true, signing, .. } => {
-            renew(&folder, Renewal::Scheduled, &signing)
+        CertsCommand::Client(args) => create_directory(Subject::client(&args.name), &args),
+        CertsCommand::Operator(args) => create_directory(Subject::operator(&args.name), &args),
+        CertsCommand::Renew { folder: directory, all: true, signing, .. } => {
+            renew(&directory, Renewal::All, &signing)
         }
-        CertsCommand::Renew { folder, signing, .. } => renew(&folder, Renewal::Expiring, &signing),
-        CertsCommand::Revoke { folder, ca } => revoke(&folder, &ca),
+        CertsCommand::Renew { folder: directory, scheduled: true, signing, .. } => {
+            renew(&directory, Renewal::Scheduled, &signing)
+        }
+        CertsCommand::Renew { folder: directory, signing, .. } => {
+            renew(&directory, Renewal::Expiring, &signing)
+        }
+        CertsCommand::Revoke { folder: directory, ca } => revoke(&directory, &ca),
     }
 }
 
@@ -123,26 +127,26 @@ fn create_ca(args: &SigningArgs) -> Result<(), Failure> {
     ))
 }
 
-fn create_folder(subject: Result<Subject, InvalidSubject>, args: &FolderArgs) -> Result<(), Failure> {
+fn create_directory(subject: Result<Subject, InvalidSubject>, args: &DirectoryArgs) -> Result<(), Failure> {
     let subject = subject.map_err(|error| Failure::usage(error.to_string()))?;
     let ca = Authority::open(args.signing.ca()).map_err(failed)?;
-    let folder = args.out.as_deref().unwrap_or(Path::new(&args.name));
+    let directory = args.out.as_deref().unwrap_or(Path::new(&args.name));
     let is_same = |old: &Subject| (old.role(), old.name()) == (subject.role(), subject.name());
     let is_taken =
-        folder.join(TLS_CRT).exists() && !ca.inspect(folder).is_ok_and(|old| is_same(&old.subject));
-    if is_taken || folder.join(CA_KEY).exists() {
+        directory.join(TLS_CRT).exists() && !ca.inspect(directory).is_ok_and(|old| is_same(&old.subject));
+    if is_taken || directory.join(CA_KEY).exists() {
         return Err(Failure::other(format!(
             "{} already has a CA, or a certificate with a different name, role or CA. Choose another directory with --out",
-            folder.display()
+            directory.display()
         )));
     }
-    issue(&ca, &subject, folder, args.signing.valid_for.unwrap_or(default_lifetime(subject.role())))?;
+    issue(&ca, &subject, directory, args.signing.valid_for.unwrap_or(default_lifetime(subject.role())))?;
     note_missing_lists(&ca)
 }
 
-fn issue(ca: &Authority, subject: &Subject, folder: &Path, lifetime: Duration) -> Result<(), Failure> {
+fn issue(ca: &Authority, subject: &Subject, directory: &Path, lifetime: Duration) -> Result<(), Failure> {
     let validity = Validity::lasting(lifetime);
-    ca.issue(subject, validity, folder).map_err(failed)?;
+    ca.issue(subject, validity, directory).map_err(failed)?;
     if ca.expires() < validity.until {
         note(&format!(
             "the CA expires at {}, earlier than this certificate. Replace the CA before then",
@@ -154,65 +158,71 @@ fn issue(ca: &Authority, subject: &Subject, folder: &Path, lifetime: Duration) -
         hosts => format!(", for {}", hosts.join(", ")),
     };
     let (role, name, until) = (subject.role(), subject.name(), format_rfc3339_seconds(validity.until));
-    output::line(&format!("{}: {role} {name}, valid until {until}{hosts}", folder.display()))
+    output::line(&format!("{}: {role} {name}, valid until {until}{hosts}", directory.display()))
 }
 
 /// Renews the certificates that are due. A directory that cannot be renewed does not stop the others.
 fn renew(parent: &Path, renewal: Renewal, args: &SigningArgs) -> Result<(), Failure> {
     let has_the_ca = args.ca.is_none() && parent.join(CA_KEY).exists();
     let ca = Authority::open(if has_the_ca { parent } else { args.ca() }).map_err(failed)?;
-    let folders = certificate_folders(parent)?;
+    let directories = certificate_directories(parent)?;
     // Directories that are not renewed are copied again too, so all get the newest lists.
-    let lists = ca.update_lists(&folders).map_err(failed);
-    let failures = folders.iter().filter_map(|folder| renew_folder(&ca, folder, renewal, args).err());
+    let lists = ca.update_lists(&directories).map_err(failed);
+    let failures =
+        directories.iter().filter_map(|directory| renew_directory(&ca, directory, renewal, args).err());
     let failed_count = failures.inspect(Failure::print).count();
     note_missing_lists(&ca)?;
     match failed_count {
         0 => lists,
         count => {
-            Err(Failure::other(format!("{count} of {} certificates could not be renewed", folders.len())))
+            Err(Failure::other(format!("{count} of {} certificates could not be renewed", directories.len())))
         }
     }
 }
 
-fn renew_folder(ca: &Authority, folder: &Path, renewal: Renewal, args: &SigningArgs) -> Result<(), Failure> {
-    if ca.is_revoked(folder).map_err(failed)? {
-        return output::line(&format!("{}: unchanged, revoked", folder.display()));
+fn renew_directory(
+    ca: &Authority,
+    directory: &Path,
+    renewal: Renewal,
+    args: &SigningArgs,
+) -> Result<(), Failure> {
+    if ca.is_revoked(directory).map_err(failed)? {
+        return output::line(&format!("{}: unchanged, revoked", directory.display()));
     }
-    let old = ca.inspect(folder).map_err(failed)?;
+    let old = ca.inspect(directory).map_err(failed)?;
     let remaining = old.expires.duration_since(SystemTime::now()).unwrap_or_default();
     let state = if remaining.is_zero() { "expired at" } else { "valid until" };
     let expiry = format!("{state} {}", format_rfc3339_seconds(old.expires));
     match renewal.decide(old.subject.role(), old.lifetime(), remaining, args.valid_for) {
-        Decision::RenewFor(lifetime) => issue(ca, &old.subject, folder, lifetime.min(LIFETIME_MAX)),
-        Decision::NotDue => output::line(&format!("{}: unchanged, {expiry}", folder.display())),
+        Decision::RenewFor(lifetime) => issue(ca, &old.subject, directory, lifetime.min(LIFETIME_MAX)),
+        Decision::NotDue => output::line(&format!("{}: unchanged, {expiry}", directory.display())),
         Decision::ShortLived => output::line(&format!(
             "{}: skipped because it was issued for less than 2 days, {expiry}. Issue it again if it is still needed",
-            folder.display()
+            directory.display()
         )),
     }
 }
 
 /// Finds the certificate directories among `parent` and its immediate subdirectories.
-fn certificate_folders(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
+fn certificate_directories(parent: &Path) -> Result<Vec<PathBuf>, Failure> {
     let shown = parent.display();
     let entries =
         fs::read_dir(parent).map_err(|error| Failure::other(format!("cannot read {shown}: {error}")))?;
     let all = entries.flatten().map(|entry| entry.path()).chain([parent.to_owned()]);
-    let mut folders: Vec<_> = all.filter(|folder| folder.join(TLS_CRT).exists()).collect();
-    folders.sort();
-    match folders.is_empty() {
+    let mut directories: Vec<_> = all.filter(|directory| directory.join(TLS_CRT).exists()).collect();
+    directories.sort();
+    match directories.is_empty() {
         true => Err(Failure::other(format!("no {TLS_CRT} found in {shown} or its immediate subdirectories"))),
-        false => Ok(folders),
+        false => Ok(directories),
     }
 }
 
-fn revoke(folder: &Path, ca_folder: &Path) -> Result<(), Failure> {
-    let ca = Authority::open(ca_folder).map_err(failed)?;
-    let subject = ca.revoke(folder).map_err(failed)?;
+fn revoke(directory: &Path, ca_directory: &Path) -> Result<(), Failure> {
+    let ca = Authority::open(ca_directory).map_err(failed)?;
+    let subject = ca.revoke(directory).map_err(failed)?;
     output::line(&format!(
         "{}: revokes the {} {}. Copy this file into the certificate directory of each node. Revoked certificates: {}",
-        ca_folder.join(REVOKED_CRL).display(),
+        ca_directory.join(REVOKED_CRL).display(),
         subject.role(),
         subject.name(),
         ca.revoked_count().map_err(failed)?,

@@ -102,13 +102,13 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
     let clients = Clients::new(&args.client)?;
     let mut seen = None;
     let asked = async {
-        let answer = clients.status().await?;
-        seen = Some((answer.value.clone(), answer.parse()?));
-        Ok(answer)
+        let response = clients.status().await?;
+        seen = Some((response.value.clone(), response.parse()?));
+        Ok(response)
     };
     match args.check && !args.output.json {
         true => drop(runtime::for_client()?.block_on(asked).map_err(|error| Failure::of_call(&error))?),
-        false => api::answer(asked, &args.output, print::cluster)?,
+        false => api::response(asked, &args.output, print::cluster)?,
     }
     let (cluster, details) = seen.expect("an answer was printed");
     health_result(&cluster, args.check)?;
@@ -117,8 +117,8 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
 
 fn readiness_result(cluster: &latest::Cluster) -> Result<(), Failure> {
     // An older node lists no unready members.
-    let all_answer = cluster.members.iter().all(|member| member.applied_index.is_some());
-    if all_answer && cluster.unready_ids.is_empty() {
+    let all_respond = cluster.members.iter().all(|member| member.applied_index.is_some());
+    if all_respond && cluster.unready_ids.is_empty() {
         return Ok(());
     }
     Err(Failure::other(format!("not all members are ready: {}", cluster.health.reasons.join("; "))))

@@ -10,7 +10,7 @@ use holdfast_api::upstream::{
 };
 use holdfast_client::{Answer, CallError, Client};
 
-use crate::api::{self, ClientArgs, OutputArgs, answer, client};
+use crate::api::{self, ClientArgs, OutputArgs, client, response};
 use crate::output::exit::{Failure, UNREACHABLE, note};
 use crate::output::{duration, print};
 use crate::process::runtime;
@@ -83,9 +83,9 @@ enum Missing {
 
 pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
     match command {
-        RedisCommand::Status(args) => answer(client(&args.client)?.redis_status(), &args.output, status),
+        RedisCommand::Status(args) => response(client(&args.client)?.redis_status(), &args.output, status),
         RedisCommand::Forget(args) => {
-            answer(client(&args.client)?.forget_redis_traffic(), &args.output, status)
+            response(client(&args.client)?.forget_redis_traffic(), &args.output, status)
         }
         RedisCommand::TakeOver(TakeOverArgs { patterns, databases, dry_run, observe, common }) => {
             let databases = (!databases.is_empty()).then_some(databases).into();

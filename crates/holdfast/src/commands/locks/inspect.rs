@@ -7,8 +7,8 @@ use clap::{ArgMatches, Args};
 use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
 
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, answer, client, consistency, note_if_stale, parse_list_limit, read,
-    required_token,
+    ClientArgs, OutputArgs, ReadArgs, client, consistency, note_if_stale, parse_list_limit, read,
+    required_token, response,
 };
 use crate::output::exit::{Failure, LOST};
 use crate::output::{duration, print};
@@ -104,14 +104,14 @@ pub(crate) struct WhyArgs {
 pub(crate) fn get(args: GetArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let client = client(&args.client)?;
     match args.wait(matches)? {
-        Some(wait) => answer(client.get_after(&args.name, args.since, wait), &args.output, print::lock),
+        Some(wait) => response(client.get_after(&args.name, args.since, wait), &args.output, print::lock),
         None => read(client.get(&args.name, consistency(&args.read)), &args.output, print::lock),
     }
 }
 
 pub(crate) fn attempt(args: AttemptArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
-    answer(client.look_up(&args.name, &token), &args.output, attempt_text)
+    response(client.look_up(&args.name, &token), &args.output, attempt_text)
 }
 
 fn attempt_text(status: &AttemptStatus) -> String {
@@ -140,11 +140,11 @@ pub(crate) fn check_fence(args: CheckFenceArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
     let mut is_current = false;
     let check = async {
-        let answer = client.check_fence(&args.name, args.fence).await?;
-        is_current = answer.current;
-        Ok(answer)
+        let response = client.check_fence(&args.name, args.fence).await?;
+        is_current = response.current;
+        Ok(response)
     };
-    answer(check, &args.output, fence_text)?;
+    response(check, &args.output, fence_text)?;
     if is_current { Ok(()) } else { Err(Failure::new(LOST, "no current hold has this fence")) }
 }
 
@@ -168,7 +168,7 @@ pub(crate) fn history(args: HistoryArgs) -> Result<(), Failure> {
         ("limit", args.limit.map(|limit| limit.to_string())),
         ("before", args.before.map(|fence| fence.to_string())),
     ];
-    answer(
+    response(
         client.read::<PastHolds>("/v1/locks/-/history", &query, consistency(&args.read)),
         &args.output,
         history_text,
@@ -204,5 +204,5 @@ pub(crate) fn why(args: WhyArgs) -> Result<(), Failure> {
         return read(client.why(&args.name), &args.output, print::why);
     }
     let query = [("name", Some(args.name))];
-    answer(client.read::<Why>("/v1/locks/-/why", &query, consistency(&args.read)), &args.output, print::why)
+    response(client.read::<Why>("/v1/locks/-/why", &query, consistency(&args.read)), &args.output, print::why)
 }

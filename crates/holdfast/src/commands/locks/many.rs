@@ -8,7 +8,7 @@ use holdfast_client::{Acquire, Share};
 
 use super::hold::own_token;
 use super::options::WaitArgs;
-use crate::api::{ClientArgs, OutputArgs, answer, client, given, required_token};
+use crate::api::{ClientArgs, OutputArgs, client, given, required_token, response};
 use crate::output::exit::Failure;
 use crate::output::{duration, print};
 
@@ -78,19 +78,19 @@ pub(crate) fn acquire(args: AcquireManyArgs, matches: Option<&ArgMatches>) -> Re
     };
     let share = if args.shared { Share::Shared } else { Share::Exclusive };
     let locks: Vec<_> = args.names.iter().map(|name| (name.as_str(), share)).collect();
-    answer(client(&args.client)?.acquire_many(&locks, &acquire), &args.output, print::grant_many)
+    response(client(&args.client)?.acquire_many(&locks, &acquire), &args.output, print::grant_many)
 }
 
 pub(crate) fn renew(args: RenewManyArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
     let named = named(&args.names);
-    answer(client.renew_many(&token, named.as_deref(), args.ttl), &args.output, print::renewed_many)
+    response(client.renew_many(&token, named.as_deref(), args.ttl), &args.output, print::renewed_many)
 }
 
 pub(crate) fn release(args: ReleaseManyArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
     let named = named(&args.names);
-    answer(client.release_many(&token, named.as_deref()), &args.output, print::released_many)
+    response(client.release_many(&token, named.as_deref()), &args.output, print::released_many)
 }
 
 fn named(names: &[String]) -> Option<Vec<&str>> {

@@ -8,7 +8,7 @@ use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHoldStatus, OwnerRelease
 use holdfast_client::{Answer, CallError, Client};
 
 use super::force::InterventionArgs;
-use crate::api::{ClientArgs, OutputArgs, answer, client, given};
+use crate::api::{ClientArgs, OutputArgs, client, given, response};
 use crate::output::duration;
 use crate::output::exit::{DENIED, Failure, note};
 use crate::output::print::{row, table};
@@ -52,7 +52,7 @@ pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failur
     let warning = if is_copied { format!("\nwarning: {COPIED_WARNING}") } else { String::new() };
     if args.dry_run {
         let text = |found: &OwnerStatus| preview(found) + &warning;
-        return answer(client.holds_of(&args.owner, prefix.as_deref()), &args.output, text);
+        return response(client.holds_of(&args.owner, prefix.as_deref()), &args.output, text);
     }
     let request = ForceReleaseAllRequest {
         owner: args.owner.clone(),
@@ -63,7 +63,7 @@ pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failur
     };
     let mut skipped = 0;
     let ending = async { end_all(&client, request).await.inspect(|ended| skipped = ended.skipped) };
-    answer(ending, &args.output, |ended: &OwnerReleased| match (ended.released, ended.left) {
+    response(ending, &args.output, |ended: &OwnerReleased| match (ended.released, ended.left) {
         (0, 0) => format!("no holds or waits of {} were ended", args.owner),
         (holds, waits) => {
             let ended = holds_and_waits(holds, waits);
@@ -94,12 +94,12 @@ async fn end_all(
     }
     let (mut released, mut left) = (0, 0);
     loop {
-        let mut answer = client.force_release_all(&request).await?;
-        (released, left) = (released + answer.released, left + answer.left);
-        if answer.remaining == 0 {
-            answer.value = OwnerReleased { released, left, ..answer.value };
-            answer.json = serde_json::json!(answer.value).to_string().into();
-            return Ok(answer);
+        let mut response = client.force_release_all(&request).await?;
+        (released, left) = (released + response.released, left + response.left);
+        if response.remaining == 0 {
+            response.value = OwnerReleased { released, left, ..response.value };
+            response.json = serde_json::json!(response.value).to_string().into();
+            return Ok(response);
         }
     }
 }

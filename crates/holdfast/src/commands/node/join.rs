@@ -51,8 +51,8 @@ fn client(candidate: &Candidate, timeout: Duration) -> Result<Client, String> {
 }
 
 async fn check_cluster(client: &Client, own: &str) -> Result<(), String> {
-    let Ok(answer) = client.cluster().await else { return Ok(()) }; // The peer handshake checks it too.
-    match answer.value.cluster_id {
+    let Ok(response) = client.cluster().await else { return Ok(()) }; // The peer handshake checks it too.
+    match response.value.cluster_id {
         Some(theirs) if !own.is_empty() && theirs != own => Err(format!(
             "the data directory belongs to cluster {own}, but --join points to cluster {theirs}. To join that cluster, \
              use an empty data directory. To start the node in its current cluster, remove --join"

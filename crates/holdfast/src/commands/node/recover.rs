@@ -36,7 +36,7 @@ pub(crate) fn recover(args: &RecoverArgs) -> Result<(), Failure> {
     let node = args.config.node(args.node_id, args.data_dir.clone())?;
     let runtime = runtime::single_threaded()?;
     let failed = |error: holdfast_server::backup::RecoverError| Failure::other(error.to_string());
-    let recovery = runtime.block_on(Recovery::look(&node.data_dir, node.id)).map_err(failed)?;
+    let recovery = runtime.block_on(Recovery::inspect(&node.data_dir, node.id)).map_err(failed)?;
     let findings = recovery.findings().clone();
     warn_of_unchecked_voters(&findings);
     let mut recovered = None;
@@ -102,12 +102,12 @@ fn findings_json(findings: &Findings, recovered: Option<&Recovered>) -> serde_js
         "waiters": findings.waiters,
         "sessions": findings.sessions,
         "loss": findings.loss.as_ref().map(ToString::to_string),
-        "answering": findings.answering.iter().map(|signs| json!({
+        "answering": findings.responding.iter().map(|signs| json!({
             "node_id": signs.peer.node,
             "peer_addr": signs.peer.addr,
             "sign": match signs.sign {
-                SignOfLife::Answers => "answers",
-                SignOfLife::OtherFolder => "other_folder",
+                SignOfLife::Responds => "answers",
+                SignOfLife::OtherDirectory => "other_folder",
                 SignOfLife::Silent => "silent",
             },
         })).collect::<Vec<_>>(),
@@ -126,13 +126,13 @@ fn findings_text(findings: &Findings, recovered: Option<&Recovered>) -> String {
     let Findings { node_id, last_index, committed_index, last_fence, .. } = findings;
     let is_lost = |id: &&u64| {
         *id != node_id
-            && findings.answering.iter().all(|signs| signs.peer.node != **id)
+            && findings.responding.iter().all(|signs| signs.peer.node != **id)
             && findings.unchecked.iter().all(|unchecked| unchecked.peer.node != **id)
     };
     let unchecked: Vec<_> =
         findings.unchecked.iter().map(|node| format!("node {}", node.peer.node)).collect();
     let lost: Vec<_> = findings.voters.iter().filter(is_lost).map(|id| format!("node {id}")).collect();
-    let answering: Vec<_> = findings.answering.iter().map(ToString::to_string).collect();
+    let responding: Vec<_> = findings.responding.iter().map(ToString::to_string).collect();
     let members = match recovered {
         Some(recovered) => members_text(&recovered.members),
         None if findings.is_whole() => String::new(),
@@ -145,7 +145,7 @@ fn findings_text(findings: &Findings, recovered: Option<&Recovered>) -> String {
             format!("{node_id}{}", if findings.is_voter { "" } else { ", a learner: it may be far behind" }),
         ),
         ("lost", lost.join(", ")),
-        ("not lost", answering.join("; ")),
+        ("not lost", responding.join("; ")),
         ("not checked", unchecked.join(", ")),
         ("last entry", format!("{last_index}; known to be committed: {committed_index}")),
         ("as of", findings.as_of_unix_ms.map(ago).unwrap_or_default()),

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use clap::builder::FalseyValueParser;
 use holdfast_server::backup::{
-    RestoreError, RestoreOptions, Restored, RestoredHolds, restore as restore_folder,
+    RestoreError, RestoreOptions, Restored, RestoredHolds, restore as restore_directory,
 };
 use holdfast_server::first_members;
 use serde_json::json;
@@ -59,7 +59,7 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
         members: members.clone(),
         holds: if args.drop_holds { RestoredHolds::Dropped } else { RestoredHolds::Kept },
     };
-    let restored = runtime::single_threaded()?.block_on(restore_folder(options)).map_err(not_restored)?;
+    let restored = runtime::single_threaded()?.block_on(restore_directory(options)).map_err(not_restored)?;
     if restored.access_revision > 0 {
         note(
             "the backup's access policy is in effect again, including any API keys and permissions that were removed \
@@ -146,9 +146,9 @@ fn not_restored(error: RestoreError) -> Failure {
     }
 }
 
-fn restored_json(folder: &Path, members: &Members, restored: &Restored) -> serde_json::Value {
+fn restored_json(directory: &Path, members: &Members, restored: &Restored) -> serde_json::Value {
     json!({
-        "data_dir": folder.to_string_lossy(),
+        "data_dir": directory.to_string_lossy(),
         "cluster_id": restored.cluster.to_string(),
         "members": members_json(members),
         "from_cluster_id": restored.backup.cluster.to_string(),
@@ -163,13 +163,13 @@ fn restored_json(folder: &Path, members: &Members, restored: &Restored) -> serde
     })
 }
 
-fn restored_text(folder: &Path, members: &Members, restored: &Restored) -> String {
+fn restored_text(directory: &Path, members: &Members, restored: &Restored) -> String {
     let access = match restored.access_revision {
         0 => "none in the backup".to_owned(),
         revision => format!("revision {revision}, with the API keys that it had then"),
     };
     print::pairs(&[
-        ("made", folder.display().to_string()),
+        ("made", directory.display().to_string()),
         ("new cluster", restored.cluster.to_string()),
         ("members", members_text(members)),
         ("of cluster", restored.backup.cluster.to_string()),

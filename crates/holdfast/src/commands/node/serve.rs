@@ -46,7 +46,7 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
         };
         let manager = &manager;
         let report_status = |node: Liveness| async move {
-            manager.report_status(|| node.status_line(), async || node.answers().await).await
+            manager.report_status(|| node.status_line(), async || node.responds().await).await
         };
         let born = |id| identity.set_cluster_id(id);
         holdfast_server::serve(config, listeners, stopping, join::join, report_status, born)

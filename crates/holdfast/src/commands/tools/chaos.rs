@@ -1,12 +1,12 @@
 //! `holdfast chaos`: random, unreliable clients that record a history.
 
-mod answer;
 mod call;
 mod client;
 mod connection;
 mod marks;
 mod recorder;
 mod redis;
+mod response;
 mod workload;
 
 use std::fs::File;

@@ -68,7 +68,7 @@ impl Sampler {
         let mut query = self.filter.query();
         query.extend([("order", Some(order.into())), ("limit", Some(PAGE_LEN.to_string()))]);
         match self.source.client().read("/v1/overview", &query, consistency).await {
-            Ok(answer) => Ok(answer.value),
+            Ok(response) => Ok(response.value),
             Err(CallError::Refused(refusal)) if refusal.status == 404 => {
                 Err("this node is older than 0.3 and cannot rank locks; use `holdfast list`".into())
             }

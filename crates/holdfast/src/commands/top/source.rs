@@ -42,10 +42,10 @@ impl Source {
         let voters = own.members.iter().filter(|member| member.voter);
         let majority = voters.clone().count() / 2 + 1;
         let mut unseen: BTreeSet<_> = voters.filter(|it| it.version.is_none()).map(|it| it.id).collect();
-        let mut answers: FuturesUnordered<_> =
+        let mut responses: FuturesUnordered<_> =
             self.other_urls(&own).into_iter().map(|url| self.ask(url)).collect();
-        while let Some(answer) = answers.next().await {
-            match answer {
+        while let Some(response) = responses.next().await {
+            match response {
                 Some((_, Ok(other))) if other.cluster_id != own.cluster_id => {}
                 Some((url, Ok(other))) if other.leader_id.is_some() => {
                     self.move_to(url);
@@ -72,12 +72,12 @@ impl Source {
     fn other_urls(&self, own: &Cluster) -> BTreeSet<String> {
         let given = &self.args.connection.endpoints;
         let is_https = |url: &String| url.trim().to_ascii_lowercase().starts_with("https:");
-        let answering = own
+        let responding = own
             .members
             .iter()
             .filter(|member| member.id != own.node_id)
             .flat_map(|member| &member.client_url);
-        let members = answering.chain(own.last_known_urls.iter().map(|member| &member.client_url));
+        let members = responding.chain(own.last_known_urls.iter().map(|member| &member.client_url));
         members.filter(|url| is_https(url) || !given.iter().any(is_https)).chain(given).cloned().collect()
     }
 
@@ -85,8 +85,8 @@ impl Source {
     async fn ask(&self, url: String) -> Option<(String, Result<Cluster, CallError>)> {
         let mut args = ClientArgs { timeout: NODE_TIMEOUT, ..self.args.clone() };
         args.connection.endpoints = vec![url.clone()];
-        let answer = api::client(&args).ok()?.cluster().await;
-        Some((url, answer.and_then(|answer| answer.parse())))
+        let response = api::client(&args).ok()?.cluster().await;
+        Some((url, response.and_then(|response| response.parse())))
     }
 
     fn move_to(&self, url: String) {

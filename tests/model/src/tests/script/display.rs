@@ -81,7 +81,7 @@ impl fmt::Display for Action {
             Self::Unclaim { lock, back } => write!(f, "unclaim the {back}-last grant on {}", LOCKS[*lock]),
             Self::NodeHeartbeat { node, boot } => write!(f, "node {node} start {boot} sends a heartbeat"),
             Self::Register { node, storage } => write!(f, "node {node} registers folder {storage}"),
-            Self::Found { cluster } => write!(f, "found cluster {cluster}"),
+            Self::InitClusterId { cluster } => write!(f, "found cluster {cluster}"),
             Self::SetLimit { lock, limit } => write!(f, "the limit of {} is {limit}", LOCKS[*lock]),
             Self::Proclaim { who, value } => write!(f, "{} proclaim {}", subject(who), VALUES[*value]),
             Self::HandOver { who, to } => write!(f, "{} hand over to {}", subject(who), owner(*to)),
@@ -118,7 +118,9 @@ impl fmt::Display for Action {
                 write!(f, "{self:?}")
             }
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
-            Self::Move { choice, import } => write!(f, "make transition {choice} of a move, with {import:?}"),
+            Self::Migrate { choice, import } => {
+                write!(f, "make transition {choice} of a move, with {import:?}")
+            }
             Self::SetEpoch { unix_ms } => write!(f, "correct the epoch to {unix_ms}"),
             Self::RecordWallClock { unix_ms } => write!(f, "the wall clock shows {unix_ms}"),
             Self::RaiseVersion { to } => write!(f, "raise the cluster to version {to}"),

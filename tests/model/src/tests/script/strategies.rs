@@ -54,7 +54,7 @@ fn actions() -> impl Strategy<Value = Action> {
         3 => (0..LOCKS.len(), back).prop_map(|(lock, back)| Action::Unclaim { lock, back }),
         4 => origins().prop_map(|origin| Action::NodeHeartbeat { node: origin.node, boot: origin.boot }),
         1 => (1..=3_u64, 1..=2_u128).prop_map(|(node, storage)| Action::Register { node, storage }),
-        1 => (1..=2_u128).prop_map(|cluster| Action::Found { cluster }),
+        1 => (1..=2_u128).prop_map(|cluster| Action::InitClusterId { cluster }),
         1 => (0..LOCKS.len(), 1..=5_u64).prop_map(|(lock, limit)| Action::SetLimit { lock, limit }),
         2 => (targets(), 0..VALUES.len()).prop_map(|(who, value)| Action::Proclaim { who, value }),
         3 => (targets(), 0..=PEOPLE.len()).prop_map(|(who, to)| Action::HandOver { who, to }),
@@ -73,7 +73,7 @@ fn actions() -> impl Strategy<Value = Action> {
         2 => (0..3_u64, 0..2_usize).prop_map(|(replaces, text)| Action::SetAccess { replaces, text }),
         1 => (0..=LOCKS.len() + 1, prop_oneof![Just(0), 0..3_u64], 0..9_u64)
             .prop_map(|(foreign, age, fences_above)| Action::SetPrefixes { foreign, age, fences_above }),
-        6 => (0..1_000_usize, transactions()).prop_map(|(choice, import)| Action::Move { choice, import }),
+        6 => (0..1_000_usize, transactions()).prop_map(|(choice, import)| Action::Migrate { choice, import }),
         3 => (0..4_000_u64).prop_map(|unix_ms| Action::SetEpoch { unix_ms }),
         2 => prop_oneof![Just(3), 0..6_u16].prop_map(|to| Action::RaiseVersion { to }),
     ]

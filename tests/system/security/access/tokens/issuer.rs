@@ -33,8 +33,8 @@ impl Issuer {
     }
 
     /// A section for the tokens of the subjects that match `name:*`.
-    pub(crate) fn section(&self, name: &str, rights: &str) -> String {
-        format!("[{name}]\n{}{rights}\n", tokens_line(&self.url, &format!("{name}:*")))
+    pub(crate) fn section(&self, name: &str, permissions: &str) -> String {
+        format!("[{name}]\n{}{permissions}\n", tokens_line(&self.url, &format!("{name}:*")))
     }
 
     /// Signs with a new key from now on, and publishes only that one.
@@ -65,10 +65,10 @@ async fn serve(listener: TcpListener, url: String, published: Arc<Mutex<Option<S
             Some(keys) if head.starts_with("GET /keys ") => (200, keys),
             Some(_) => (200, json!({"issuer": url, "jwks_uri": format!("{url}/keys")}).to_string()),
         };
-        let answer = format!(
+        let response = format!(
             "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{body}",
             body.len()
         );
-        let _ = stream.write_all(answer.as_bytes()).await; // The node may have been killed.
+        let _ = stream.write_all(response.as_bytes()).await; // The node may have been killed.
     }
 }

@@ -16,7 +16,7 @@ const CONTROL_PLANE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/lib/con
 struct Kubernetes {
     /// The API server's URL, which is also the token issuer.
     url: String,
-    folder: TempDir,
+    directory: TempDir,
     process: Child,
 }
 
@@ -25,17 +25,17 @@ impl Kubernetes {
         for program in ["kube-apiserver", "etcd", "kubectl", "openssl", "python3"] {
             require_program(program)?;
         }
-        let (folder, mut url) = (TempDir::new().unwrap(), String::new());
+        let (directory, mut url) = (TempDir::new().unwrap(), String::new());
         let mut command = Command::new("python3");
-        command.arg(CONTROL_PLANE).arg(folder.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.arg(CONTROL_PLANE).arg(directory.path()).stdin(Stdio::piped()).stdout(Stdio::piped());
         let mut process = command.spawn().unwrap();
         BufReader::new(process.stdout.as_mut().unwrap()).read_line(&mut url).unwrap();
-        Some(Self { url: url.trim().into(), folder, process })
+        Some(Self { url: url.trim().into(), directory, process })
     }
 
     fn kubectl(&self, line: &str) -> String {
         let mut command = Command::new("kubectl");
-        command.current_dir(&self.folder).args(["--kubeconfig=kubeconfig", "--cache-dir=cache"]);
+        command.current_dir(&self.directory).args(["--kubeconfig=kubeconfig", "--cache-dir=cache"]);
         let output = command.args(line.split(' ')).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).unwrap().trim().into()
@@ -43,7 +43,7 @@ impl Kubernetes {
 
     /// Saves what `kubectl` prints, and returns the file's path.
     fn save(&self, name: &str, line: &str) -> String {
-        let path = self.folder.path().join(name);
+        let path = self.directory.path().join(name);
         fs::write(&path, self.kubectl(line)).unwrap();
         path.display().to_string()
     }
@@ -74,7 +74,7 @@ async fn service_accounts_of_a_real_api_server_hold_locks_also_while_it_is_away(
     let [worker, other_namespace, other_audience] =
         ["-n billing --audience holdfast", "--audience holdfast", "-n billing"]
             .map(|options| kubernetes.kubectl(&format!("create token worker {options}")));
-    let (issuer, ca) = (kubernetes.url.clone(), kubernetes.folder.path().join("ca.crt"));
+    let (issuer, ca) = (kubernetes.url.clone(), kubernetes.directory.path().join("ca.crt"));
     let access =
         format!("ca={} token={}", ca.display(), kubernetes.save("own-token", "create token holdfast"));
     let policy = format!(

@@ -131,18 +131,18 @@ impl Router<'_> {
         let _blocked = redis.begin_blocking(&call)?;
         self.note_forwarded(&[&tried]);
         within(pass.deadline, open.link.send(vec![tried.command.clone()])).await?.map_err(unknown)?;
-        let tenure = pass.tenure;
+        let migration_epoch = pass.migration_epoch;
         drop(pass); // A take-over does not wait for a blocked client.
-        let answered = tokio::select! {
+        let replied = tokio::select! {
             biased;
             reply = open.link.receive(REPLY_BYTES_MAX) => Ok(reply.map_err(unknown)?),
-            _ = upstream.replica().wait_for_stage(|stage| stage.tenure > tenure) => Err(None),
+            _ = upstream.replica().wait_for_stage(|stage| stage.migration_epoch > migration_epoch) => Err(None),
             () = liveness.gone() => Err(Some(Reply::NullArray)),
             () = stop => Err(Some(not_done("this node is shutting down"))),
             reply = self.must_give_up(caller, &tried, ends) => Err(Some(reply)),
         };
         let _under_way = Counted::new(&upstream.under_way);
-        let reply = match answered {
+        let reply = match replied {
             Ok(reply) => {
                 self.link = Some(open);
                 reply
@@ -154,7 +154,7 @@ impl Router<'_> {
         };
         if !matches!(reply, Reply::Null | Reply::NullArray) {
             self.note_popped(&tried);
-            upstream.confirm(tenure, Instant::now() + CALL_TIMEOUT).await?;
+            upstream.confirm(migration_epoch, Instant::now() + CALL_TIMEOUT).await?;
         }
         Ok(Some(tried.finish(upstream, reply)))
     }

@@ -16,7 +16,7 @@ const DECISION_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The permission to forward one batch.
 pub(super) struct Pass<'a> {
-    pub(super) tenure: u64,
+    pub(super) migration_epoch: u64,
     pub(super) server: Server,
     pub(super) deadline: Instant,
     _under_way: Counted<'a>,
@@ -45,9 +45,14 @@ impl Upstream {
                 self.follow_table(table);
                 (table.upstream_stage(), table.upstream().server.clone())
             });
-            let (stage, server) = read.await.map_err(|unanswered| reply_of(&unanswered.into()))?;
+            let (stage, server) = read.await.map_err(|request_error| reply_of(&request_error.into()))?;
             if stage.phase == Phase::Forwarding {
-                return Ok(Some(Pass { tenure: stage.tenure, server, deadline, _under_way: under_way }));
+                return Ok(Some(Pass {
+                    migration_epoch: stage.migration_epoch,
+                    server,
+                    deadline,
+                    _under_way: under_way,
+                }));
             }
         }
         Ok(None)
@@ -64,8 +69,8 @@ impl Upstream {
     }
 
     /// Confirms that a reply from the upstream may be returned to the client.
-    pub(super) async fn confirm(&self, tenure: u64, deadline: Instant) -> Result<(), Reply> {
-        match timeout_at(deadline, self.replica().confirm_forwarded(tenure)).await {
+    pub(super) async fn confirm(&self, migration_epoch: u64, deadline: Instant) -> Result<(), Reply> {
+        match timeout_at(deadline, self.replica().confirm_forwarded(migration_epoch)).await {
             Ok(Ok(true)) => Ok(()),
             Ok(Ok(false)) => Err(unknown_outcome("the keys were migrated while the command was running")),
             Ok(Err(_)) | Err(_) => Err(unknown_outcome("the cluster did not respond in time")),

@@ -82,7 +82,9 @@ impl<'a> Mirror<'a> {
             Some(subscriber) if !self.seen.phase.is_local() => {
                 Box::pin(self.listen(subscriber, was_unmirrored)).await.map_err(|why| ended(&why))
             }
-            Some(_) if was_unmirrored && before.tenure != self.seen.tenure => Err(ended(MISSED)),
+            Some(_) if was_unmirrored && before.migration_epoch != self.seen.migration_epoch => {
+                Err(ended(MISSED))
+            }
             Some(_) | None => self.stop_listening().await,
         }
     }
@@ -90,7 +92,7 @@ impl<'a> Mirror<'a> {
     async fn listen(&mut self, subscriber: &Subscriber, was_unmirrored: bool) -> Result<Vec<Reply>, String> {
         let replica = self.upstream.replica();
         let server = replica.read(Consistency::Stale, |table, _| table.upstream().server.clone()).await;
-        let server = server.map_err(|unanswered| unanswered.to_string())?;
+        let server = server.map_err(|request_error| request_error.to_string())?;
         let mut listener = match self.listener.take() {
             Some(listener) if listener.link.identity.id == server.id => listener,
             Some(_) => return Err(MISSED.into()),
@@ -108,7 +110,8 @@ impl<'a> Mirror<'a> {
         }
         listener.change_to(wanted).await.map_err(|fault| self.upstream.describe(&fault))?;
         let is_in_time = |now: Stage| {
-            now.tenure == self.seen.tenure && (now.phase == Phase::HandingBack || now.phase.is_local())
+            now.migration_epoch == self.seen.migration_epoch
+                && (now.phase == Phase::HandingBack || now.phase.is_local())
         };
         if was_unmirrored && !replica.read_stage().await.is_ok_and(is_in_time) {
             return Err(MISSED.into());
@@ -151,7 +154,7 @@ impl Listener {
 }
 
 fn has_switched(before: &Stage, now: &Stage) -> bool {
-    before.tenure != now.tenure || before.phase.is_local() != now.phase.is_local()
+    before.migration_epoch != now.migration_epoch || before.phase.is_local() != now.phase.is_local()
 }
 
 fn ended(why: &str) -> Reply {

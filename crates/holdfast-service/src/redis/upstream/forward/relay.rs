@@ -25,7 +25,7 @@ const BATCH_BYTES_MAX: usize = 16 << 20;
 /// A link with no outstanding replies.
 pub(super) struct OpenLink {
     pub(super) link: Link,
-    tenure: u64,
+    migration_epoch: u64,
     /// Whether the link is watching keys and has received every `WATCH` from its client.
     pub(super) has_all_watches: bool,
 }
@@ -79,7 +79,7 @@ impl Router<'_> {
         for request in requests {
             let tried =
                 within(pass.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
-            trials.push(tried.and_then(|tried| tried.admit(tried.takes, liveness).map(|()| tried)));
+            trials.push(tried.and_then(|tried| tried.admit(tried.acquires, liveness).map(|()| tried)));
         }
         check.inspect(|check| check.finish(None));
         let trials: Vec<_> = trials.into_iter().collect::<Result<_, _>>()?;
@@ -105,7 +105,9 @@ impl Router<'_> {
         pass: &Pass<'_>,
     ) -> Result<Box<OpenLink>, Reply> {
         let is_usable = |open: &mut OpenLink| {
-            open.tenure == pass.tenure && open.link.protocol == self.protocol && open.link.is_open()
+            open.migration_epoch == pass.migration_epoch
+                && open.link.protocol == self.protocol
+                && open.link.is_open()
         };
         let kept = self.link.take().take_if(|open| is_usable(open));
         let prepare = async {
@@ -113,7 +115,7 @@ impl Router<'_> {
                 Some(open) => open,
                 None => Box::new(OpenLink {
                     link: self.upstream.connect(&pass.server, self.protocol).await?,
-                    tenure: pass.tenure,
+                    migration_epoch: pass.migration_epoch,
                     has_all_watches: false,
                 }),
             };
@@ -155,7 +157,7 @@ impl Router<'_> {
             let after = replies.remove(replies.len() - 1);
             self.note_changes(&observed, &replies.remove(0), &after);
         }
-        self.upstream.confirm(pass.tenure, pass.deadline).await?;
+        self.upstream.confirm(pass.migration_epoch, pass.deadline).await?;
         let _ = timeout_at(pass.deadline, self.upstream.note_reach(reach_of(db, trials))).await;
         Ok(replies)
     }

@@ -10,7 +10,7 @@ use super::relay::OpenLink;
 use super::trial::empty_draft;
 use crate::redis::connection::caller::{RedisCaller, Request};
 use crate::redis::connection::liveness::ClientLiveness;
-use crate::redis::run::job::Answered;
+use crate::redis::run::job::Replies;
 use crate::redis::state::RedisService;
 use crate::redis::upstream::node::Upstream;
 use crate::redis::waiters::key_listeners::Watches;
@@ -45,16 +45,16 @@ impl<'a> Router<'a> {
         requests: &[Request],
         watches: &Watches,
         liveness: &Arc<ClientLiveness>,
-    ) -> Result<Answered, Reply> {
+    ) -> Result<Replies, Reply> {
         loop {
             if let Some(pass) = self.upstream.pass(caller).await? {
                 let replies = Box::pin(self.relay_batch(caller, requests, liveness, &pass)).await?;
-                return Ok(Answered { replies, must_close: false });
+                return Ok(Replies { replies, must_close: false });
             }
             let tried = self.begin_local();
-            let answered = self.redis.run_batch(caller, requests, watches, liveness).await?;
-            if !answered.replies.iter().all(|reply| self.has_met_switch(&tried, reply)) {
-                return Ok(answered);
+            let replied = self.redis.run_batch(caller, requests, watches, liveness).await?;
+            if !replied.replies.iter().all(|reply| self.has_met_switch(&tried, reply)) {
+                return Ok(replied);
             }
             caller.time_lost += tried.begun.elapsed();
         }
@@ -67,7 +67,7 @@ impl<'a> Router<'a> {
         requests: &[Request],
         mut watches: Watches,
         liveness: &Arc<ClientLiveness>,
-    ) -> Result<Answered, Reply> {
+    ) -> Result<Replies, Reply> {
         loop {
             let pass = self.upstream.pass(caller).await?;
             let has_local_watches = !watches.is_empty() || !watches.are_unchanged(&mut empty_draft());
@@ -75,7 +75,7 @@ impl<'a> Router<'a> {
                 Some(_) if has_local_watches => return Err(Reply::NullArray),
                 Some(pass) => {
                     let replies = Box::pin(self.relay_transaction(caller, requests, liveness, &pass)).await?;
-                    return Ok(Answered { replies, must_close: false });
+                    return Ok(Replies { replies, must_close: false });
                 }
                 None if self.has_watched => return Err(Reply::NullArray),
                 None => {}

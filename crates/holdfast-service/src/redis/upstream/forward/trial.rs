@@ -41,7 +41,7 @@ pub(super) struct Tried<'a> {
     /// The keys that the command may write, without duplicates.
     pub(super) written: Vec<Bytes>,
     /// Whether the command would acquire a lock that is free.
-    pub(super) takes: bool,
+    pub(super) acquires: bool,
     read: Vec<Bytes>,
     has_effects: bool,
     /// Unsupported features to report if the command succeeds at the upstream.
@@ -97,11 +97,11 @@ impl Router<'_> {
     }
 
     fn recording(&self, accesses: Accesses, check: Option<Arc<CommandCheck>>) -> Environment {
-        let rights = move |access, name: &[u8]| {
+        let permissions = move |access, name: &[u8]| {
             accesses.lock().push((access, Bytes::copy_from_slice(name)));
             check.as_ref().is_none_or(|check| check.allows(access, name))
         };
-        Environment { rights: Arc::new(rights), may_flush: true, ..self.redis.environment(0) }
+        Environment { permissions: Arc::new(permissions), may_flush: true, ..self.redis.environment(0) }
     }
 
     async fn try_script(
@@ -121,7 +121,7 @@ impl Router<'_> {
         tried.command[1] = text.clone();
         tried.unsupported = script_text::unsupported(&text)?;
         for key in &eval.keys {
-            (environment.rights)(if eval.read_only { Access::Read } else { Access::Write }, key);
+            (environment.permissions)(if eval.read_only { Access::Read } else { Access::Write }, key);
         }
         let cached = match self.redis.script_of(&tried.command, caller).await {
             Ok((cached, _)) => cached,
@@ -169,7 +169,7 @@ impl<'a> Tried<'a> {
             request,
             command: request.args.to_vec(),
             written: Vec::new(),
-            takes: false,
+            acquires: false,
             read: Vec::new(),
             has_effects: false,
             unsupported: Vec::new(),
@@ -187,7 +187,7 @@ impl<'a> Tried<'a> {
                 let is_number = line_of(&reply).contains("DB index");
                 self.command[1] = if is_number { "-1" } else { "none" }.into();
             }
-            "dbsize" if !(environment.rights)(Access::ListAll, b"") => {
+            "dbsize" if !(environment.permissions)(Access::ListAll, b"") => {
                 return Err(Reply::failure(
                     ErrorKind::NoPerm,
                     "DBSIZE on the old Redis requires permission to read all keys",
@@ -211,7 +211,7 @@ impl<'a> Tried<'a> {
             return Err(errors::unknown_command(name, arguments));
         }
         for key in keys {
-            (environment.rights)(Access::Write, key);
+            (environment.permissions)(Access::Write, key);
         }
         self.has_effects = true;
         self.unsupported.push(format!("the command {}", name.to_ascii_uppercase().escape_ascii()));
@@ -222,7 +222,7 @@ impl<'a> Tried<'a> {
     fn try_other(&self, environment: &Environment) -> Result<(), Reply> {
         let Request { command, args } = self.request;
         for key in command.keys(args) {
-            (environment.rights)(Access::Read, key);
+            (environment.permissions)(Access::Read, key);
         }
         if let Some(check) = self.check.as_ref().filter(|_| self.is_pubsub("numsub")) {
             args[2..]
@@ -237,7 +237,7 @@ impl<'a> Tried<'a> {
         if self.request.command.kind == Kind::Script && self.command[1] == CLUSTER_PROBE {
             return;
         }
-        self.takes = draft.taken().next().is_some();
+        self.acquires = draft.taken().next().is_some();
         self.has_effects |= draft.has_effects();
         for (access, name) in accesses.lock().drain(..) {
             match access {
@@ -259,14 +259,14 @@ impl<'a> Tried<'a> {
         match self.request.command.kind {
             Kind::Read => !is_watching,
             Kind::Write => self.has_effects,
-            Kind::Script => self.takes,
+            Kind::Script => self.acquires,
             Kind::Connection => false,
         }
     }
 
     /// Rejects an acquire from a disconnected client, or a command that exceeds the rate limit.
     pub(super) fn admit(&self, is_rate_limited: bool, liveness: &ClientLiveness) -> Result<(), Reply> {
-        if self.takes && liveness.is_gone() {
+        if self.acquires && liveness.is_gone() {
             return Err(client_gone());
         }
         let check = self.check.as_ref().filter(|_| is_rate_limited);

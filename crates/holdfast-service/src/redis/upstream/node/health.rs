@@ -13,7 +13,7 @@ use super::state::Upstream;
 use crate::metrics::MetricWriter;
 use crate::redis::upstream::server::UpstreamConfig;
 
-/// How long the warning lasts after a stray write, or after a refusal of a key that was not taken over.
+/// How long the warning lasts after a direct write, or after a refusal of a key that was not taken over.
 const WARNING_DURATION: Duration = Duration::from_secs(600);
 const INHERITED: &str = "this cluster was restored from a backup or recovered, and forwards to the old Redis because the restored \
  state did. If there was a take-over since, Redis has stale locks and counters, and fencing tokens go \
@@ -27,8 +27,9 @@ impl Upstream {
         let name = format!("node {} ", self.service.node_id());
         let upstream =
             self.upstream_warning(|_| "a key".to_owned()).map(|text| text.replace(&name, "this node "));
-        let strays = self.stray_warning(|_| "keys that `holdfast redis status` lists".to_owned());
-        Warning::of([(CheckKind::RedisUpstream, upstream), (CheckKind::RedisStrayWrites, strays)])
+        let direct_writes =
+            self.direct_write_warning(|_| "keys that `holdfast redis status` lists".to_owned());
+        Warning::of([(CheckKind::RedisUpstream, upstream), (CheckKind::RedisStrayWrites, direct_writes)])
     }
 
     /// Whether commands on keys fail here, so that clients should go to another node.
@@ -40,14 +41,14 @@ impl Upstream {
     pub fn metrics(&self) -> UpstreamMetrics {
         let phase = self.stage().phase;
         let local = self.local();
-        UpstreamMetrics { phase, forwarded: local.forwarded, strays: local.strays.count }
+        UpstreamMetrics { phase, forwarded: local.forwarded, direct_writes: local.direct_writes.count }
     }
 
     /// The warnings for an admin. Unlike the public ones, they include key names.
     pub(super) fn problems(&self) -> Vec<String> {
         self.upstream_warning(|name| format!("the key \"{name}\""))
             .into_iter()
-            .chain(self.stray_warning(str::to_owned))
+            .chain(self.direct_write_warning(str::to_owned))
             .collect()
     }
 
@@ -90,7 +91,7 @@ impl Upstream {
             let wrong_server = reached.and_then(|reached| self.check_source(&reached).err());
             let fault = wrong_server
                 .map(|fault| self.describe(&fault))
-                .or_else(|| self.local().strays.fault.clone())?;
+                .or_else(|| self.local().direct_writes.fault.clone())?;
             return Some(format!(
                 "new keys outside the patterns may be rejected, and direct writes to the old Redis go \
                  undetected, because {fault}. Fix the problem, or remove --redis-upstream if Redis has been \
@@ -105,8 +106,8 @@ impl Upstream {
         )
     }
 
-    fn stray_warning(&self, show_keys: fn(&str) -> String) -> Option<String> {
-        let (at, names) = self.local().strays.latest.clone()?;
+    fn direct_write_warning(&self, show_keys: fn(&str) -> String) -> Option<String> {
+        let (at, names) = self.local().direct_writes.latest.clone()?;
         let names = show_keys(&names);
         (self.stage().phase == Phase::TakenOver && at.elapsed() < WARNING_DURATION).then(|| {
             format!(
@@ -123,7 +124,7 @@ impl Upstream {
 pub struct UpstreamMetrics {
     phase: Phase,
     forwarded: u64,
-    strays: u64,
+    direct_writes: u64,
 }
 
 impl Collector for UpstreamMetrics {
@@ -137,6 +138,6 @@ impl Collector for UpstreamMetrics {
             self.forwarded,
         )?;
         let help = "Writes to migrated keys that the leader has seen at the old Redis after the take-over.";
-        out.counter("holdfast_redis_upstream_stray_writes", help, self.strays)
+        out.counter("holdfast_redis_upstream_stray_writes", help, self.direct_writes)
     }
 }

@@ -10,7 +10,7 @@ use holdfast_replica::requests::Consistency;
 use tokio::time::{Instant, timeout};
 
 use super::state::Upstream;
-use crate::redis::run::absent::OtherStore;
+use crate::redis::run::upstream_cache::OtherStore;
 use crate::redis::state::RedisService;
 use crate::redis::upstream::server::{Fault, Identity, Patterns, RemoteKey, printable};
 
@@ -64,9 +64,9 @@ impl Upstream {
                 }
             };
             self.check_source(&link.identity)?;
-            let answers = link.exist(keys).await?;
+            let replies = link.exist(keys).await?;
             self.keep_idle_link(link);
-            Ok(answers)
+            Ok(replies)
         };
         let Ok(result) = timeout(TIMEOUT, ask).await else {
             let outage = self.describe(&Fault::Timeout);
@@ -83,8 +83,8 @@ impl OtherStore for Upstream {
     }
 
     fn confirm_absent<'a>(&'a self, keys: &'a [Key]) -> BoxFuture<'a, Vec<Result<(), Arc<str>>>> {
-        let verdict = |answer| {
-            match answer {
+        let verdict = |response| {
+            match response {
             Ok(false) => Ok(()),
             Ok(true) => Err(
                 "it is still at the old Redis. If it belongs to a lock, run `holdfast redis hand-back`, and take over again \
@@ -100,7 +100,7 @@ impl OtherStore for Upstream {
         };
         Box::pin(async move {
             match self.look_up(&Vec::from_iter(keys.iter().map(RemoteKey::of))).await {
-                Ok(answers) => answers.into_iter().map(verdict).collect(),
+                Ok(replies) => replies.into_iter().map(verdict).collect(),
                 Err(fault) => {
                     let why = format!(
                         "{fault}. Fix the problem, or remove --redis-upstream if Redis has been decommissioned"

@@ -27,7 +27,7 @@ impl Upstream {
         tokio::select! {
             never = self.follow_server(config) => never,
             never = self.commit_notes() => never,
-            never = self.watch_for_strays(config) => never,
+            never = self.watch_for_direct_writes(config) => never,
         }
     }
 

@@ -11,29 +11,30 @@ use serde::{Deserialize, Serialize};
 
 use super::observation::Observation;
 use super::state::Upstream;
-use crate::question::{Payload, Question};
+use crate::peer_query::{Payload, PeerQuery};
 use crate::redis::upstream::server::{Identity, Write};
 
 const TIMEOUT: Duration = Duration::from_millis(750);
 
-const REPORT: Question<Upstream, (), Report> = Question::new(&[0x7e, 0], |upstream, ()| upstream.report());
+const REPORT: PeerQuery<Upstream, (), Report> = PeerQuery::new(&[0x7e, 0], |upstream, ()| upstream.report());
 /// Whether the member has applied the pause of this revision, and is ready for the copy.
-pub(crate) const IS_READY: Question<Upstream, u64, bool> = Question::new(&[0x7e, 1], Upstream::is_ready);
+pub(crate) const IS_READY: PeerQuery<Upstream, u64, bool> = PeerQuery::new(&[0x7e, 1], Upstream::is_ready);
 /// Tells a member to record the effects of its forwarded commands for the given duration.
-pub(crate) const OBSERVE: Question<Upstream, Duration, bool> = Question::new(&[0x7e, 2], |upstream, span| {
-    upstream.local().observation.get_or_insert_with(Observation::new).last_for(span);
-    true
-});
+pub(crate) const OBSERVE: PeerQuery<Upstream, Duration, bool> =
+    PeerQuery::new(&[0x7e, 2], |upstream, span| {
+        upstream.local().observation.get_or_insert_with(Observation::new).last_for(span);
+        true
+    });
 /// How often the member's commands may have made each of these writes.
-pub(crate) const EXPLAIN: Question<Upstream, Vec<Write>, Vec<u64>> =
-    Question::new(&[0x7e, 3], |upstream, writes| {
+pub(crate) const EXPLAIN: PeerQuery<Upstream, Vec<Write>, Vec<u64>> =
+    PeerQuery::new(&[0x7e, 3], |upstream, writes| {
         let local = upstream.local();
         let own = |write| local.observation.as_ref().map_or(0, |observation| observation.explains(write));
         writes.iter().map(own).collect()
     });
 /// Tells a member to start a new generation of traffic records, and to discard older ones.
-pub(crate) const BEGIN_GENERATION: Question<Upstream, u64, bool> =
-    Question::new(&[0x7e, 4], |upstream, generation| {
+pub(crate) const BEGIN_GENERATION: PeerQuery<Upstream, u64, bool> =
+    PeerQuery::new(&[0x7e, 4], |upstream, generation| {
         let mut local = upstream.local();
         local.notes.begin_generation(generation);
         local.has_inherited_forwarding = false;
@@ -108,24 +109,24 @@ impl Upstream {
     /// Queries this node and every member that is not in `silent`. Members that do not respond are added to `silent`.
     pub(crate) async fn ask<Q: Payload, A: Payload>(
         &self,
-        question: Question<Self, Q, A>,
+        peer_query: PeerQuery<Self, Q, A>,
         argument: Q,
         silent: &mut BTreeSet<u64>,
     ) -> BTreeMap<u64, A> {
-        let mut others = question.ask(self.replica(), &argument, TIMEOUT, silent);
-        let mut answers = BTreeMap::new();
-        while let Some((node, answer)) = others.next().await {
-            if let Ok(answer) = answer {
-                answers.insert(node, answer);
+        let mut others = peer_query.ask(self.replica(), &argument, TIMEOUT, silent);
+        let mut replies = BTreeMap::new();
+        while let Some((node, response)) = others.next().await {
+            if let Ok(response) = response {
+                replies.insert(node, response);
             } else {
                 silent.insert(node);
             }
         }
-        answers.insert(self.service.node_id(), question.answer(self, argument));
-        answers
+        replies.insert(self.service.node_id(), peer_query.respond(self, argument));
+        replies
     }
 
-    pub(super) fn answer_members(self: &Arc<Self>) {
+    pub(super) fn handle_member_queries(self: &Arc<Self>) {
         REPORT.serve(self.replica(), self);
         IS_READY.serve(self.replica(), self);
         OBSERVE.serve(self.replica(), self);

@@ -7,16 +7,16 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use holdfast_core::upstream::{Phase, Server, Stage, UpstreamState};
 use holdfast_redis::{Protocol, REDIS_VERSION};
-use holdfast_replica::requests::{Consistency, Unanswered};
+use holdfast_replica::requests::{Consistency, RequestError};
 use holdfast_replica::start::NodeReplica;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
+use super::direct_writes::DirectWrites;
 use super::left_behind::LOOKUPS_MAX;
 use super::observation::Observation;
 use super::probe::Probed;
-use super::strays::Strays;
 use super::traffic::Notes;
 use crate::redis::upstream::server::{Fault, Identity, Link, UpstreamConfig};
 use crate::service::Service;
@@ -62,7 +62,7 @@ pub(crate) struct Local {
     pub(crate) forwarded: u64,
     pub(crate) notes: Notes,
     pub(crate) observation: Option<Observation>,
-    pub(super) strays: Strays,
+    pub(super) direct_writes: DirectWrites,
     /// The current step of this node's take-over or hand-back.
     pub(crate) progress: Option<String>,
 }
@@ -100,7 +100,7 @@ impl Upstream {
             lookups: Semaphore::new(LOOKUPS_MAX),
             local: Mutex::default(),
         });
-        upstream.answer_members();
+        upstream.handle_member_queries();
         upstream
     }
 
@@ -142,7 +142,7 @@ impl Upstream {
         self.replica().upstream_stage()
     }
 
-    pub(crate) async fn read_state(&self) -> Result<UpstreamState, Unanswered> {
+    pub(crate) async fn read_state(&self) -> Result<UpstreamState, RequestError> {
         self.replica()
             .read(Consistency::Linearizable, |table, _| {
                 self.follow_table(table);
@@ -152,7 +152,7 @@ impl Upstream {
     }
 
     /// A linearizable read of the stage and the server.
-    pub(crate) async fn read_server(&self) -> Result<(Stage, Server), Unanswered> {
+    pub(crate) async fn read_server(&self) -> Result<(Stage, Server), RequestError> {
         let read = self.replica().read(Consistency::Linearizable, |table, _| {
             (table.upstream_stage(), table.upstream().server.clone())
         });

@@ -63,7 +63,7 @@ impl Notes {
             generation: *generation,
             names: names.iter().take(NAMES_PER_COMMIT).cloned().collect(),
             unsupported: unsupported.clone(),
-            strays: BTreeSet::new(),
+            direct_writes: BTreeSet::new(),
         })
     }
 

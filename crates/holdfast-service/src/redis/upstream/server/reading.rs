@@ -113,9 +113,9 @@ impl Link {
         read.push(BYTES_PER_COMMAND.to_string().into());
         self.select(first.db).await?;
         let reply = self.call(read).await?;
-        let answered = keys.split_off(..reply.items().len()).filter(|answered| !answered.is_empty());
+        let replied = keys.split_off(..reply.items().len()).filter(|replied| !replied.is_empty());
         let mut found = Vec::new();
-        for (key, fields) in answered.ok_or(ReplyError::Malformed)?.iter().zip(reply.items()) {
+        for (key, fields) in replied.ok_or(ReplyError::Malformed)?.iter().zip(reply.items()) {
             let [
                 Reply::Bulk(kind),
                 Reply::Integer(ttl_ms),
@@ -149,28 +149,28 @@ impl Link {
 
     /// Whether each of these sorted keys exists. The inner error is the upstream's refusal of one key.
     pub(crate) async fn exist(&mut self, keys: &[RemoteKey]) -> Result<Vec<Result<bool, String>>, Fault> {
-        let mut answers = Vec::with_capacity(keys.len());
+        let mut replies = Vec::with_capacity(keys.len());
         for batch in batches(keys) {
             match self.select(batch[0].db).await {
                 Ok(()) => {}
                 Err(Fault::Refused { line, .. }) => {
-                    let answer =
+                    let response =
                         if line.starts_with("ERR DB index is out of range") { Ok(false) } else { Err(line) };
-                    answers.extend(vec![answer; batch.len()]);
+                    replies.extend(vec![response; batch.len()]);
                     continue;
                 }
                 Err(fault) => return Err(fault),
             }
             self.send(batch.iter().map(|key| vec!["EXISTS".into(), key.name.clone()]).collect()).await?;
             for _ in batch {
-                answers.push(match self.receive(BYTES_PER_COMMAND).await? {
+                replies.push(match self.receive(BYTES_PER_COMMAND).await? {
                     Reply::Integer(count) => Ok(count > 0),
                     Reply::Error(error) => Err(String::from_utf8_lossy(&error.line).into()),
                     _ => return Err(ReplyError::Malformed.into()),
                 });
             }
         }
-        Ok(answers)
+        Ok(replies)
     }
 
     /// The upstream's time.
@@ -210,7 +210,7 @@ pub(crate) fn parse_digests(reply: &Reply) -> Vec<Option<Digest>> {
     reply.items().iter().map(digest).collect()
 }
 
-/// Builds an `EVAL` of `text`, preceded by `look.lua`. The script's own arguments start at `ARGV[3]`.
+/// Builds an `EVAL` of `text`, preceded by `new_writes.lua`. The script's own arguments start at `ARGV[3]`.
 pub(super) fn looking_script(text: &str, keys: Vec<Bytes>) -> Command {
     let mut command = script(&[include_str!("look.lua"), text].concat(), keys);
     command.extend([VALUE_LEN_MAX, ELEMENTS_MAX].map(|limit| limit.to_string().into()));

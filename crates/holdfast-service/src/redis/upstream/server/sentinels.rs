@@ -40,17 +40,17 @@ impl UpstreamConfig {
         let Some((sentinels, name)) = self.address.split_once('/') else {
             return Ok(Master { epoch: 0, address: self.address.clone(), is_doubted: false });
         };
-        let mut answers = FuturesUnordered::new();
+        let mut replies = FuturesUnordered::new();
         for sentinel in sentinels.split(',') {
-            answers.push(async move { (sentinel, self.ask_sentinel(sentinel, name).await) });
+            replies.push(async move { (sentinel, self.ask_sentinel(sentinel, name).await) });
         }
-        let majority = answers.len() / 2 + 1;
+        let majority = replies.len() / 2 + 1;
         let mut masters = Vec::new();
         let mut faults = Vec::new();
         while masters.len() < majority
-            && let Some((sentinel, answer)) = answers.next().await
+            && let Some((sentinel, response)) = replies.next().await
         {
-            match answer {
+            match response {
                 Ok(master) => masters.push(master),
                 Err(fault) => faults.push(format!("{sentinel}: {fault}")),
             }

@@ -97,12 +97,12 @@ impl Watcher {
 
     /// Reads all keys for the first time. Returns the writes that were reported since the start.
     pub(crate) async fn first_look(&mut self) -> Result<Vec<Write>, Fault> {
-        self.look_at_all().await?;
+        self.compare_all().await?;
         if !self.is_tracking {
             return Ok(Vec::new());
         }
         // A flush discards the invalidations, which may have included keys that the scan missed, so scan again.
-        let Some(reports) = self.reports().await? else { return self.look_at_all().await };
+        let Some(reports) = self.reports().await? else { return self.compare_all().await };
         // The earlier state of the reported keys is unknown. Keys that exist were written, and the others may have expired.
         self.known.retain(|key, _| !reports.contains_key(&key.name));
         self.gone.extend(reports.keys().cloned());
@@ -111,10 +111,10 @@ impl Watcher {
     }
 
     /// Returns the writes since the last check.
-    pub(crate) async fn look(&mut self) -> Result<Vec<Write>, Fault> {
+    pub(crate) async fn new_writes(&mut self) -> Result<Vec<Write>, Fault> {
         match self.reports().await? {
-            Some(reports) => self.look_at_reported(reports).await,
-            None => self.look_at_all().await,
+            Some(reports) => self.compare_reported(reports).await,
+            None => self.compare_all().await,
         }
     }
 
@@ -123,7 +123,7 @@ impl Watcher {
         if !self.is_tracking {
             return Ok(Vec::from_iter(self.link.scan(&self.patterns, self.keys_max).await?));
         }
-        self.look().await?;
+        self.new_writes().await?;
         Ok(self.known.keys().cloned().collect())
     }
 
@@ -145,13 +145,13 @@ impl Watcher {
         Ok(Some(counts))
     }
 
-    async fn look_at_all(&mut self) -> Result<Vec<Write>, Fault> {
+    async fn compare_all(&mut self) -> Result<Vec<Write>, Fault> {
         let mut keys = self.link.scan(&self.patterns, self.keys_max).await?;
         keys.extend(self.known.keys().cloned());
         self.compare(keys).await
     }
 
-    async fn look_at_reported(&mut self, mut reports: Counts) -> Result<Vec<Write>, Fault> {
+    async fn compare_reported(&mut self, mut reports: Counts) -> Result<Vec<Write>, Fault> {
         let gone_before = std::mem::take(&mut self.gone);
         if reports.is_empty() {
             return Ok(Vec::new());
@@ -196,14 +196,14 @@ impl Watcher {
         for batch in batches(&Vec::from_iter(keys)) {
             let asked = self.begun.elapsed();
             let digests = self.link.digests(batch).await?;
-            let answered = self.begun.elapsed();
+            let replied = self.begun.elapsed();
             for (key, digest) in batch.iter().zip(digests) {
                 let before = self.known.remove(key);
                 let Some(digest) = digest else {
                     self.gone.extend(before.filter(|_| self.is_tracking).map(|_| key.name.clone()));
                     continue;
                 };
-                let now = Seen { digest, at: asked..answered };
+                let now = Seen { digest, at: asked..replied };
                 if before.is_none_or(|before| !now.is_same_as(&before)) {
                     let evidence =
                         Evidence::Value { db: key.db, hash: (!digest.is_list).then_some(digest.hash) };

@@ -26,7 +26,7 @@ const SCRIPT_BYTES: usize = 512 << 10;
 const ARGUMENT_BYTES: usize = 32;
 
 /// Identifies a migration by cluster id and take-over revision. Receipts from other migrations are ignored.
-pub(crate) type MoveId = (u128, u64);
+pub(crate) type MigrationId = (u128, u64);
 /// The fingerprints of the keys that aborted hand-backs wrote, or `None` for keys that they deleted.
 pub(crate) type Receipts = BTreeMap<RemoteKey, Option<Fingerprint>>;
 
@@ -39,12 +39,12 @@ pub(crate) struct Replacement {
 
 pub(crate) struct Writer {
     token: String,
-    id: MoveId,
+    id: MigrationId,
 }
 
 impl Writer {
     /// Stores a new token at the upstream, which makes further writes from earlier hand-backs fail.
-    pub(crate) async fn begin(link: &mut Link, id: MoveId) -> Result<Self, Fault> {
+    pub(crate) async fn begin(link: &mut Link, id: MigrationId) -> Result<Self, Fault> {
         let token = random_token()?;
         link.select(0).await?;
         link.call(command(&["SET", TOKEN_KEY, &token, "EX", TOKEN_TTL_S])).await?;
@@ -85,7 +85,7 @@ impl Writer {
 }
 
 impl Link {
-    pub(crate) async fn receipts(&mut self, id: MoveId) -> Result<Receipts, Fault> {
+    pub(crate) async fn receipts(&mut self, id: MigrationId) -> Result<Receipts, Fault> {
         let mut receipts = Receipts::new();
         for db in self.databases().await? {
             self.select(db).await?;
@@ -94,7 +94,7 @@ impl Link {
                 let page = self.call(command(&["HSCAN", RECEIPTS_KEY, &from, "COUNT", "5000"])).await?;
                 let [next, pairs] = page.items() else { return Err(ReplyError::Malformed.into()) };
                 for [name, receipt] in strings(pairs).as_chunks().0 {
-                    if let Ok((writer, written)) = postcard::from_bytes::<(MoveId, _)>(receipt)
+                    if let Ok((writer, written)) = postcard::from_bytes::<(MigrationId, _)>(receipt)
                         && writer == id
                     {
                         receipts.insert(RemoteKey { db, name: name.clone() }, written);
@@ -115,7 +115,7 @@ impl Replacement {
     }
 
     /// Encodes the replacement as arguments for `write.lua`.
-    fn arguments(&self, id: MoveId) -> Vec<Bytes> {
+    fn arguments(&self, id: MigrationId) -> Vec<Bytes> {
         let content = self.content.as_ref();
         let receipt =
             postcard::to_allocvec(&(id, content.map(Content::fingerprint))).expect("the tuple encodes");

@@ -11,14 +11,14 @@ use super::advice::patterns_for;
 use crate::redis::upstream::node::{EXPLAIN, OBSERVE, Upstream};
 use crate::redis::upstream::server::{Evidence, Fault, Patterns, Watcher, Write, name_some};
 
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
+const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 /// How long to wait for commands that were already in flight when the members started recording.
 const SETTLING: Duration = Duration::from_millis(200);
 /// How long members keep recording after the observation ends.
 const RECORDING_MARGIN: Duration = Duration::from_secs(10);
 /// How many times to query the members about a write. A member only records a write once the upstream has replied.
 const EXPLANATION_ROUNDS: usize = 5;
-const WRITES_PER_QUESTION: usize = 500;
+const WRITES_PER_QUERY: usize = 500;
 const PATTERNS_NAMED_MAX: usize = 10;
 
 pub(super) fn unsupported(traffic: &Traffic) -> Option<String> {
@@ -91,13 +91,13 @@ impl Upstream {
     ) -> Result<Vec<Write>, Fault> {
         self.ask(OBSERVE, span + RECORDING_MARGIN, silent).await;
         sleep(SETTLING).await;
-        watcher.look().await?;
+        watcher.new_writes().await?;
         let begun = Instant::now();
         let mut seen = BTreeSet::new();
         let mut reports: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
         while begun.elapsed() < span {
-            sleep(LOOK_INTERVAL).await;
-            for write in watcher.look().await? {
+            sleep(CHECK_INTERVAL).await;
+            for write in watcher.new_writes().await? {
                 match write.evidence {
                     Evidence::Reports(count) => *reports.entry(write.name).or_default() += count,
                     Evidence::Value { .. } | Evidence::Deleted => seen.extend([write]),
@@ -120,10 +120,10 @@ impl Upstream {
 
     async fn not_forwarded(&self, writes: &[Write], silent: &mut BTreeSet<u64>) -> Vec<Write> {
         let mut rest = Vec::new();
-        for writes in writes.chunks(WRITES_PER_QUESTION) {
-            let answers = self.ask(EXPLAIN, writes.to_vec(), silent).await;
+        for writes in writes.chunks(WRITES_PER_QUERY) {
+            let replies = self.ask(EXPLAIN, writes.to_vec(), silent).await;
             for (at, write) in writes.iter().enumerate() {
-                let own = answers
+                let own = replies
                     .values()
                     .filter_map(|counts| counts.get(at).copied())
                     .fold(0, u64::saturating_add);

@@ -28,7 +28,7 @@ use super::pause::{Pause, Progress, already, detached, refusal, refuse_any, step
 use super::plan::{Comparison, Plan, list};
 use crate::error::ServiceResult;
 use crate::redis::upstream::node::{Reports, Upstream};
-use crate::redis::upstream::server::{Link, MoveId, Patterns, RemoteKey, Writer};
+use crate::redis::upstream::server::{Link, MigrationId, Patterns, RemoteKey, Writer};
 
 /// The maximum number of attempts to write a key that a client keeps changing at the upstream.
 const WRITE_ROUNDS: usize = 20;
@@ -43,7 +43,7 @@ struct HandBack {
     progress: Progress,
     request: HandBackRequest,
     link: Link,
-    id: MoveId,
+    id: MigrationId,
     server: Server,
     /// Unresponsive members, which the hand-back does not wait for.
     silent: BTreeSet<u64>,

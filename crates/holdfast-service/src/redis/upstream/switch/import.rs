@@ -33,7 +33,7 @@ impl Import {
     pub(super) fn add(&mut self, remote: &RemoteKey, content: &Content) -> Result<(), String> {
         let db = u8::try_from(remote.db).ok().filter(|db| *db < DATABASES);
         let db = db.ok_or_else(|| {
-            cannot_move(
+            cannot_migrate(
                 &remote.name,
                 &format!(
                     "it is in database {}, and the Redis port only has {DATABASES} databases",
@@ -42,8 +42,8 @@ impl Import {
             )
         })?;
         let key =
-            Key::new(db, &remote.name).map_err(|error| cannot_move(&remote.name, &error.to_string()))?;
-        let changes = changes_of(content).map_err(|why| cannot_move(&remote.name, &why))?;
+            Key::new(db, &remote.name).map_err(|error| cannot_migrate(&remote.name, &error.to_string()))?;
+        let changes = changes_of(content).map_err(|why| cannot_migrate(&remote.name, &why))?;
         // Redis does not record which keys are locks, so treat keys with a TTL and non-integer strings as locks.
         let has_looked = content.ttl_ms.is_some() || content.kind == "string" && content.count().is_none();
         for change in changes {
@@ -107,7 +107,7 @@ fn bytes_of(change: &Change) -> usize {
     }
 }
 
-pub(super) fn cannot_move(name: &[u8], why: &str) -> String {
+pub(super) fn cannot_migrate(name: &[u8], why: &str) -> String {
     format!(
         "the key {} cannot be migrated: {why}. Delete it, or use patterns that exclude it",
         name_some([name]).unwrap_or_default()

@@ -12,7 +12,7 @@ use crate::redis::upstream::server::{Content, DEADLINE_TOLERANCE_MS};
 
 /// One key in both stores.
 pub(super) struct Case<'a> {
-    pub(super) past: Past,
+    pub(super) history: KeyHistory,
     pub(super) own: Option<&'a Content>,
     pub(super) theirs: Option<&'a Content>,
     /// Whether the cluster's key is a Redis lock with a TTL.
@@ -30,7 +30,7 @@ pub(super) struct Case<'a> {
 
 /// What the cluster has done with a key since the take-over.
 #[derive(Clone, Copy)]
-pub(super) enum Past {
+pub(super) enum KeyHistory {
     /// The take-over copied the key with this fingerprint, and the cluster has not changed it since.
     Unchanged(Fingerprint),
     /// The cluster changed the key. Holds the upstream's fingerprint as of the take-over or an aborted hand-back,
@@ -41,7 +41,7 @@ pub(super) enum Past {
     /// The key's history is unknown, because the take-over kept no record.
     Unknown {
         /// Whether a leader detected a client writing the key directly to the upstream.
-        is_stray: bool,
+        is_direct_write: bool,
     },
 }
 
@@ -80,46 +80,49 @@ impl Case<'_> {
 
     fn only_in_cluster(&self, own: &Content) -> Decision {
         let request = self.request;
-        match self.past {
-            Past::Changed(None) | Past::NotTakenOver => Decision::Replace,
+        match self.history {
+            KeyHistory::Changed(None) | KeyHistory::NotTakenOver => Decision::Replace,
             _ if self.writes_all() => Decision::Replace,
-            Past::Changed(Some(before)) if self.has_expired(before) => Decision::Replace,
-            Past::Unchanged(before) if self.has_expired(before) => Decision::Leave,
+            KeyHistory::Changed(Some(before)) if self.has_expired(before) => Decision::Replace,
+            KeyHistory::Unchanged(before) if self.has_expired(before) => Decision::Leave,
             _ if matches!(request.missing, Some(MissingKeys::Write)) => Decision::Replace,
-            Past::Unchanged(_) if matches!(request.missing, Some(MissingKeys::Drop)) => Decision::Leave,
-            Past::Unchanged(_) => Decision::Refuse(Obstacle::Missing),
-            Past::Changed(_) if self.is_hold || own.count().is_some() => Decision::Replace,
-            Past::Unknown { .. } if self.is_hold && !self.is_copied => Decision::Replace,
-            Past::Unknown { .. } if request.overwrite && request.missing.is_none() => Decision::Replace,
-            Past::Changed(_) | Past::Unknown { .. } => Decision::Refuse(Obstacle::ChangedAndMissing),
+            KeyHistory::Unchanged(_) if matches!(request.missing, Some(MissingKeys::Drop)) => Decision::Leave,
+            KeyHistory::Unchanged(_) => Decision::Refuse(Obstacle::Missing),
+            KeyHistory::Changed(_) if self.is_hold || own.count().is_some() => Decision::Replace,
+            KeyHistory::Unknown { .. } if self.is_hold && !self.is_copied => Decision::Replace,
+            KeyHistory::Unknown { .. } if request.overwrite && request.missing.is_none() => Decision::Replace,
+            KeyHistory::Changed(_) | KeyHistory::Unknown { .. } => {
+                Decision::Refuse(Obstacle::ChangedAndMissing)
+            }
         }
     }
 
     fn only_at_upstream(&self, theirs: &Content) -> Decision {
-        match self.past {
-            Past::Changed(Some(before)) if theirs.is_still(&before) => Decision::Replace,
-            Past::Changed(Some(_)) if theirs.ttl_ms.is_none() && theirs.count().is_none() => {
+        match self.history {
+            KeyHistory::Changed(Some(before)) if theirs.is_still(&before) => Decision::Replace,
+            KeyHistory::Changed(Some(_)) if theirs.ttl_ms.is_none() && theirs.count().is_none() => {
                 Decision::Refuse(Obstacle::ChangedInBoth)
             }
             // A take-over rejects unsupported types and sizes, so a client must have written this key later.
-            Past::Unknown { .. } if theirs.items.is_empty() => Decision::Leave,
-            Past::Unknown { is_stray: false } => self.if_confirmed(Obstacle::WouldDelete),
-            Past::Unchanged(_) | Past::Changed(_) | Past::NotTakenOver | Past::Unknown { is_stray: true } => {
-                Decision::Leave
-            }
+            KeyHistory::Unknown { .. } if theirs.items.is_empty() => Decision::Leave,
+            KeyHistory::Unknown { is_direct_write: false } => self.if_confirmed(Obstacle::WouldDelete),
+            KeyHistory::Unchanged(_)
+            | KeyHistory::Changed(_)
+            | KeyHistory::NotTakenOver
+            | KeyHistory::Unknown { is_direct_write: true } => Decision::Leave,
         }
     }
 
     fn in_both(&self, own: &Content, theirs: &Content) -> Decision {
-        match self.past {
-            Past::NotTakenOver if self.request.overwrite || is_alike(own, theirs) => {
+        match self.history {
+            KeyHistory::NotTakenOver if self.request.overwrite || is_alike(own, theirs) => {
                 self.as_hold_or_counter(own, theirs).unwrap_or(Decision::Replace)
             }
-            Past::NotTakenOver => Decision::Refuse(Obstacle::NotTakenOver),
-            Past::Unchanged(before) if theirs.is_still(&before) => Decision::Leave,
-            Past::Unchanged(before) => self.changed_at_upstream(before, own, theirs),
-            Past::Changed(Some(before)) if theirs.is_still(&before) => Decision::Replace,
-            Past::Changed(Some(before)) if own.ttl_ms.is_none() && own.is_still(&before) => {
+            KeyHistory::NotTakenOver => Decision::Refuse(Obstacle::NotTakenOver),
+            KeyHistory::Unchanged(before) if theirs.is_still(&before) => Decision::Leave,
+            KeyHistory::Unchanged(before) => self.changed_at_upstream(before, own, theirs),
+            KeyHistory::Changed(Some(before)) if theirs.is_still(&before) => Decision::Replace,
+            KeyHistory::Changed(Some(before)) if own.ttl_ms.is_none() && own.is_still(&before) => {
                 // The cluster's writes cancel out, as with a semaphore. An upstream restart may still have restored
                 // stale permits.
                 if self.is_other_server && self.are_conflicting_numbers(own, theirs) {
@@ -127,18 +130,20 @@ impl Case<'_> {
                 }
                 self.changed_at_upstream(before, own, theirs)
             }
-            Past::Changed(_) if self.are_conflicting_numbers(own, theirs) => {
+            KeyHistory::Changed(_) if self.are_conflicting_numbers(own, theirs) => {
                 Decision::Refuse(Obstacle::NumberChangedInBoth)
             }
-            Past::Changed(_) if self.writes_all() && self.is_other_server => self
+            KeyHistory::Changed(_) if self.writes_all() && self.is_other_server => self
                 .as_hold_or_counter(own, theirs)
                 .unwrap_or(self.if_confirmed(Obstacle::DiffersAtNewServer)),
-            Past::Changed(_) => {
+            KeyHistory::Changed(_) => {
                 self.as_hold_or_counter(own, theirs).unwrap_or(Decision::Refuse(Obstacle::ChangedInBoth))
             }
-            Past::Unknown { .. } => match self.as_hold_or_counter(own, theirs) {
+            KeyHistory::Unknown { .. } => match self.as_hold_or_counter(own, theirs) {
                 // Without a record, a higher number at the upstream may be the one that the take-over has copied.
-                Some(Decision::Leave) if matches!(self.past, Past::Unknown { is_stray: true }) => {
+                Some(Decision::Leave)
+                    if matches!(self.history, KeyHistory::Unknown { is_direct_write: true }) =>
+                {
                     Decision::Leave
                 }
                 Some(decision) if is_alike(own, theirs) => decision,
@@ -205,11 +210,11 @@ impl Case<'_> {
     /// Whether two different values with a TTL could belong to two holders of the same lock.
     fn are_two_holders(&self, own: &Content, theirs: &Content) -> bool {
         // A copied hold keeps a new holder out of at least one store until its deadline.
-        let was_free = match self.past {
-            Past::Changed(Some(before)) | Past::Unchanged(before) => {
+        let was_free = match self.history {
+            KeyHistory::Changed(Some(before)) | KeyHistory::Unchanged(before) => {
                 self.has_expired(before) || theirs.digest() == before.digest
             }
-            Past::Changed(None) | Past::NotTakenOver | Past::Unknown { .. } => true,
+            KeyHistory::Changed(None) | KeyHistory::NotTakenOver | KeyHistory::Unknown { .. } => true,
         };
         let may_be_counter = self.is_copied && own.count().is_some();
         was_free && !may_be_counter && theirs.sorted_elements().len() == 1
@@ -286,12 +291,12 @@ mod tests {
         (!text.is_empty()).then_some(content)
     }
 
-    fn changed(original: &str) -> Past {
-        Past::Changed(content(original).map(|content| content.fingerprint()))
+    fn changed(original: &str) -> KeyHistory {
+        KeyHistory::Changed(content(original).map(|content| content.fingerprint()))
     }
 
-    fn unchanged(original: &str) -> Past {
-        Past::Unchanged(content(original).unwrap().fingerprint())
+    fn unchanged(original: &str) -> KeyHistory {
+        KeyHistory::Unchanged(content(original).unwrap().fingerprint())
     }
 
     /// What the take-over's record says about the upstream.
@@ -302,20 +307,26 @@ mod tests {
         Unrecorded,
     }
 
-    fn decide(past: Past, own: &str, theirs: &str, request: &HandBackRequest) -> Decision {
-        decide_at(Redis::Restarted, past, own, theirs, request)
+    fn decide(history: KeyHistory, own: &str, theirs: &str, request: &HandBackRequest) -> Decision {
+        decide_at(Redis::Restarted, history, own, theirs, request)
     }
 
-    fn decide_at(redis: Redis, past: Past, own: &str, theirs: &str, request: &HandBackRequest) -> Decision {
+    fn decide_at(
+        redis: Redis,
+        history: KeyHistory,
+        own: &str,
+        theirs: &str,
+        request: &HandBackRequest,
+    ) -> Decision {
         let is_hold = own.contains('@');
         let own = content(own);
         let theirs = content(theirs);
         Case {
-            past,
+            history,
             own: own.as_ref(),
             theirs: theirs.as_ref(),
             is_hold,
-            is_copied: !matches!(past, Past::Changed(None)),
+            is_copied: !matches!(history, KeyHistory::Changed(None)),
             now_unix_ms: 1_000,
             is_other_server: redis == Redis::Restarted,
             has_record: redis != Redis::Unrecorded,
@@ -360,12 +371,12 @@ mod tests {
         for (own, theirs) in [("10", "3"), ("a@9000", "b@9000"), ("unpaid", "paid")] {
             assert_eq!(decide(unchanged(own), own, theirs, &new_redis), Refuse(Obstacle::DiffersAtNewServer));
             assert_eq!(decide(unchanged(own), own, theirs, &confirmed), Replace);
-            assert_eq!(decide(Past::NotTakenOver, own, theirs, &confirmed), Replace);
+            assert_eq!(decide(KeyHistory::NotTakenOver, own, theirs, &confirmed), Replace);
             assert_ne!(decide(unchanged(own), own, theirs, &successor), Replace);
             assert_eq!(decide(unchanged(own), own, "", &successor), Leave);
         }
         assert_eq!(decide(changed("a"), "b", "", &successor), Refuse(Obstacle::ChangedAndMissing));
-        assert_eq!(decide(Past::Unknown { is_stray: false }, "", "stream", &confirmed), Leave);
+        assert_eq!(decide(KeyHistory::Unknown { is_direct_write: false }, "", "stream", &confirmed), Leave);
     }
 
     #[test]
@@ -402,8 +413,8 @@ mod tests {
 
     #[test]
     fn holds_and_counters_are_merged_and_other_differences_are_refused() {
-        let unknown = Past::Unknown { is_stray: false };
-        for (past, own, theirs, expected) in [
+        let unknown = KeyHistory::Unknown { is_direct_write: false };
+        for (history, own, theirs, expected) in [
             (changed("1"), "7", "", Replace),
             (changed("a@2000"), "", "a@9000", Leave),
             (changed("a@2000"), "a@5000", "a@9000", Leave),
@@ -427,10 +438,10 @@ mod tests {
             (changed("5@500"), "5@9000", "7@9000", Refuse(Obstacle::ChangedInBoth)),
             (changed(""), "1111@9000", "2222@9000", Replace),
             (changed("unpaid"), "unpaid", "paid", Leave),
-            (Past::NotTakenOver, "7", "7", Leave),
+            (KeyHistory::NotTakenOver, "7", "7", Leave),
             (unchanged("a@9000"), "a@9000", "", Refuse(Obstacle::Missing)),
             (unchanged("a@500"), "a@9000", "", Leave),
-            (Past::NotTakenOver, "7", "5", Refuse(Obstacle::NotTakenOver)),
+            (KeyHistory::NotTakenOver, "7", "5", Refuse(Obstacle::NotTakenOver)),
             (unknown, "paid", "paid", Leave),
             (unknown, "unpaid", "paid", Refuse(Obstacle::WouldOverwrite)),
             (unknown, "5", "7", Refuse(Obstacle::WouldLower)),
@@ -439,10 +450,10 @@ mod tests {
             (unknown, "unpaid", "", Refuse(Obstacle::ChangedAndMissing)),
             (unknown, "7", "", Refuse(Obstacle::ChangedAndMissing)),
             (unknown, "a@9000", "", Refuse(Obstacle::ChangedAndMissing)),
-            (Past::Unknown { is_stray: true }, "5", "7", Leave),
+            (KeyHistory::Unknown { is_direct_write: true }, "5", "7", Leave),
         ] {
             assert_eq!(
-                decide(past, own, theirs, &HandBackRequest::default()),
+                decide(history, own, theirs, &HandBackRequest::default()),
                 expected,
                 "{own:?}, {theirs:?}"
             );

@@ -8,7 +8,7 @@ use holdfast_core::upstream::Originals;
 
 use super::advice::patterns_for;
 use super::groups::Groups;
-use super::merge::{Case, Decision, Obstacle, Past};
+use super::merge::{Case, Decision, KeyHistory, Obstacle};
 use crate::redis::upstream::server::{
     Content, Fault, Link, Patterns, Receipts, RemoteKey, Replacement, printable,
 };
@@ -80,7 +80,7 @@ impl Comparison {
                 let own =
                     self.draft.stored(&key).map(|(value, ttl_ms)| Content::of(value, ttl_ms, now_unix_ms));
                 let case = Case {
-                    past: self.past_of(remote, &key),
+                    history: self.history_of(remote, &key),
                     own: own.as_ref(),
                     theirs: found.get(remote),
                     is_hold: self.draft.taker(&key).is_some()
@@ -100,16 +100,16 @@ impl Comparison {
         Ok(plan)
     }
 
-    fn past_of(&self, remote: &RemoteKey, key: &Key) -> Past {
+    fn history_of(&self, remote: &RemoteKey, key: &Key) -> KeyHistory {
         let state = self.draft.upstream();
         match (self.originals.get(key), self.receipts.get(remote)) {
-            (Some(original), _) if !original.is_changed => Past::Unchanged(original.fingerprint),
-            (_, Some(written)) => Past::Changed(*written),
-            (Some(original), None) => Past::Changed(Some(original.fingerprint)),
-            (None, None) if !self.patterns.cover(remote.db, &remote.name) => Past::NotTakenOver,
-            (None, None) if state.extras.record.is_some() => Past::Changed(None),
-            (None, None) => Past::Unknown {
-                is_stray: state.traffic.strays.contains(&(remote.db, Blob::new(&remote.name))),
+            (Some(original), _) if !original.is_changed => KeyHistory::Unchanged(original.fingerprint),
+            (_, Some(written)) => KeyHistory::Changed(*written),
+            (Some(original), None) => KeyHistory::Changed(Some(original.fingerprint)),
+            (None, None) if !self.patterns.cover(remote.db, &remote.name) => KeyHistory::NotTakenOver,
+            (None, None) if state.extras.record.is_some() => KeyHistory::Changed(None),
+            (None, None) => KeyHistory::Unknown {
+                is_direct_write: state.traffic.direct_writes.contains(&(remote.db, Blob::new(&remote.name))),
             },
         }
     }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::advice::notes;
 use super::checks::{held_over_http, other_databases, unmatched, unsupported, written_directly};
-use super::import::{Import, Part, cannot_move};
+use super::import::{Import, Part, cannot_migrate};
 use super::pause::{Pause, Progress, already, detached, interrupted, refusal, refuse_any, switched};
 use crate::error::ServiceResult;
 use crate::redis::upstream::node::Upstream;
@@ -34,7 +34,7 @@ struct TakeOver {
     watcher: Watcher,
     /// Unresponsive members, which the take-over does not wait for.
     silent: BTreeSet<u64>,
-    tenure: u64,
+    migration_epoch: u64,
     /// Whether the cluster version supports recording the copied keys for a later hand-back.
     has_record: bool,
 }
@@ -73,7 +73,7 @@ impl Upstream {
             progress,
             watcher,
             silent: reports.silent.clone(),
-            tenure: state.tenure,
+            migration_epoch: state.migration_epoch,
             has_record,
         };
         take_over.check_traffic().await?;
@@ -176,7 +176,7 @@ impl TakeOver {
     async fn switch(mut self) -> ServiceResult<RedisSwitched> {
         let upstream = self.upstream.clone();
         let stage = upstream.replica().read_stage().await?;
-        if stage.tenure != self.tenure {
+        if stage.migration_epoch != self.migration_epoch {
             return Err(interrupted());
         }
         self.progress.show("pausing commands");
@@ -216,7 +216,7 @@ impl TakeOver {
         // Without tracking, this final check would take as long as the copy.
         if self.watcher.is_tracking {
             refuse_any(written_directly(
-                self.watcher.look().await.map_err(|fault| self.upstream.failed(&fault))?,
+                self.watcher.new_writes().await.map_err(|fault| self.upstream.failed(&fault))?,
             ))?;
         }
         pause.step(Transition::TakeOver).await?;
@@ -239,6 +239,8 @@ fn misfit(draft: &mut Draft, import: &Import) -> Option<String> {
         Refusal::SpaceFull(bytes) => Some(format!(
             "the keys do not fit into {bytes} bytes. Use narrower patterns, or raise --redis-max-memory"
         )),
-        other => Some(cannot_move(step.effect.key().map(Key::name).unwrap_or_default(), &other.to_string())),
+        other => {
+            Some(cannot_migrate(step.effect.key().map(Key::name).unwrap_or_default(), &other.to_string()))
+        }
     })
 }

@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use holdfast_bench::holdfast::Endpoint;
 use holdfast_client::fresh_token;
-use holdfast_history::{Answer, HoldOptions, Outcome, Refusal};
+use holdfast_history::{HoldOptions, Outcome, Refusal, Success};
 use serde_json::Value;
 use tokio::time::Instant;
 
 pub(super) use self::redis::RedisClient;
-use super::answer::Response;
 use super::call::{Attempt, Call, Kind, Session};
 use super::connection::Connection;
 use super::recorder::Recorder;
+use super::response::Response;
 use super::workload::{Lock, Random, Usage};
 
 const WAITS_MS: [u64; 5] = [0, 0, 500, 2_000, 6_000];
@@ -230,7 +230,7 @@ impl Client {
                 Ok(response) => response.outcome(call, &lock, |fence| recorder.may_be_forced(fence)),
                 Err(why) => Outcome::unknown(why.clone()),
             };
-            if let Outcome::Ok(Answer::Limited { limit })
+            if let Outcome::Ok(Success::Limited { limit })
             | Outcome::Refused(Refusal { limit: Some(limit), .. }) = outcome
             {
                 self.limits.insert(lock, limit);

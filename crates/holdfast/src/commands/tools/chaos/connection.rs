@@ -23,7 +23,7 @@ pub(super) struct Connection {
 }
 
 /// Status and body.
-pub(super) type Answered = (u16, Bytes);
+pub(super) type StatusAndBody = (u16, Bytes);
 
 impl Connection {
     /// None if the node cannot be reached.
@@ -49,7 +49,7 @@ impl Connection {
         method: Method,
         path: &str,
         body: Vec<u8>,
-    ) -> Result<Answered, String> {
+    ) -> Result<StatusAndBody, String> {
         let mut request = Request::builder();
         if let Some(key) = &self.endpoint.api_key {
             request = request.header(AUTHORIZATION, format!("Bearer {}", key.expose()));
@@ -61,9 +61,9 @@ impl Connection {
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(body.into()))
             .map_err(|error| error.to_string())?;
-        let answer = self.sender.send_request(request).await.map_err(|error| error.to_string())?;
-        let status = answer.status().as_u16();
-        let body = answer.into_body().collect().await.map_err(|error| error.to_string())?;
+        let response = self.sender.send_request(request).await.map_err(|error| error.to_string())?;
+        let status = response.status().as_u16();
+        let body = response.into_body().collect().await.map_err(|error| error.to_string())?;
         Ok((status, body.to_bytes()))
     }
 }

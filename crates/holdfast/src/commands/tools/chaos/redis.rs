@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_bench::holdfast::{Endpoint, Stream};
 use holdfast_client::{Credentials, redact_endpoint};
-use holdfast_history::{Answer, Code, Outcome, Request};
+use holdfast_history::{Code, Outcome, Request, Success};
 use hyper::Uri;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
@@ -92,7 +92,7 @@ impl Call {
     /// Converts a reply to an outcome. `LOADING` is the only error that guarantees that nothing was applied.
     pub(super) fn outcome(self, reply: &str) -> Outcome {
         match (reply, self) {
-            ("+OK" | ":1", _) => Outcome::Ok(Answer::Done),
+            ("+OK" | ":1", _) => Outcome::Ok(Success::Done),
             ("$-1" | ":0", Self::Take(_)) => Outcome::Refused(Code::Held.into()),
             ("$-1" | ":0", Self::Extend(_) | Self::Delete) => Outcome::Refused(Code::NotHolder.into()),
             _ if reply.starts_with("-LOADING ") => Outcome::Refused(Code::NoLeader.into()),

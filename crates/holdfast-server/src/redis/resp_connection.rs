@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_redis::{ErrorKind, ParseError, Parser, Reply};
 use holdfast_service::redis::upstream::Mirror;
-use holdfast_service::redis::{Answered, BATCH_LEN_MAX, ClientLiveness, Request};
+use holdfast_service::redis::{BATCH_LEN_MAX, ClientLiveness, Replies, Request};
 use holdfast_tls::TlsMode;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -32,7 +32,7 @@ const SUBSCRIPTION_TIME_MAX: Duration = Duration::from_millis(400);
 /// How often a draining connection checks whether its locks have expired or were released on another connection.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-pub(super) struct Conversation<'a, S> {
+pub(super) struct RespConnection<'a, S> {
     state: ConnectionState<'a>,
     mirror: Mirror<'a>,
     wire: Wire<'a, S>,
@@ -44,7 +44,7 @@ pub(super) struct Conversation<'a, S> {
     ended: Ended,
 }
 
-impl<'a, S: ClientStream> Conversation<'a, S> {
+impl<'a, S: ClientStream> RespConnection<'a, S> {
     pub(super) fn new(state: ConnectionState<'a>, stream: S) -> Self {
         Self {
             mirror: Mirror::new(&state.port.upstream),
@@ -88,7 +88,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
                 () = self.state.next_message() => self.deliver_messages().await,
                 () = self.mirror.next_event() => Box::pin(self.deliver_upstream_messages()).await,
                 () = self.wire.next_input() => match self.wire.has_new_input {
-                    true => self.answer_input(&mut stop_of_waits).await,
+                    true => self.handle_input(&mut stop_of_waits).await,
                     false => break,
                 },
             }
@@ -106,7 +106,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         self.wire.input.is_empty() && multi.is_none() && !redis.awaits_release(caller, &self.liveness).await
     }
 
-    async fn answer_input(&mut self, stop: &mut watch::Receiver<bool>) {
+    async fn handle_input(&mut self, stop: &mut watch::Receiver<bool>) {
         let _in_flight = (!self.state.is_established()).then(|| self.state.connection.begin());
         self.check_tls();
         self.step_begun = Instant::now();
@@ -114,7 +114,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         caller.time_lost = caller.time_lost.min(self.step_begun - self.wire.arrived);
         while self.has_room().await {
             match self.parser.parse(&mut self.wire.input) {
-                Ok(Some(args)) => self.answer(args, stop).await,
+                Ok(Some(args)) => self.handle(args, stop).await,
                 Ok(None) => break,
                 Err(error) => self.refuse_input(&error).await,
             }
@@ -162,7 +162,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         }
     }
 
-    async fn answer(&mut self, args: Vec<Bytes>, stop: &mut watch::Receiver<bool>) {
+    async fn handle(&mut self, args: Vec<Bytes>, stop: &mut watch::Receiver<bool>) {
         if self.parser.take_refused_watch() {
             self.state.fail_watch(&[]);
         }
@@ -184,12 +184,12 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
         match routed {
             Ok((Route::Batch, request)) => self.batch.push(request),
             // Boxed, so that a connection does not reserve memory for each kind of command.
-            Ok((route, request)) => Box::pin(self.answer_alone(route, request, stop)).await,
+            Ok((route, request)) => Box::pin(self.handle_alone(route, request, stop)).await,
             Err(reply) => self.refuse(&reply),
         }
     }
 
-    async fn answer_alone(&mut self, route: Route, request: Request, stop: &mut watch::Receiver<bool>) {
+    async fn handle_alone(&mut self, route: Route, request: Request, stop: &mut watch::Receiver<bool>) {
         if request.command.name == "reset" {
             self.mirror = Mirror::new(&self.state.port.upstream);
         }
@@ -205,7 +205,7 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
             }
             Route::Blocking => self.pop(&request, stop).await,
             Route::Subscriptions => return self.change_subscriptions(&request).await,
-            Route::Connection => self.state.answer(&request).await,
+            Route::Connection => self.state.handle(&request).await,
         };
         self.send(&reply);
     }
@@ -237,16 +237,16 @@ impl<'a, S: ClientStream> Conversation<'a, S> {
                 let run = pin!(router.run_batch(caller, &self.batch, watches, &self.liveness));
                 await_while_connected(&mut self.wire, &self.liveness, run).await
             };
-            let answered = match result.unwrap_or_else(|| Err(abandoned())) {
-                Ok(answered) => answered,
-                Err(reply) => Answered { replies: vec![reply; self.batch.len()], must_close: false },
+            let replied = match result.unwrap_or_else(|| Err(abandoned())) {
+                Ok(replied) => replied,
+                Err(reply) => Replies { replies: vec![reply; self.batch.len()], must_close: false },
             };
-            if !answered.replies[0].is_error() {
+            if !replied.replies[0].is_error() {
                 self.state.caller.time_lost = Duration::ZERO; // The cluster serves again.
             }
-            self.batch.drain(..answered.replies.len());
-            self.send_all(&answered.replies);
-            self.state.must_close |= answered.must_close;
+            self.batch.drain(..replied.replies.len());
+            self.send_all(&replied.replies);
+            self.state.must_close |= replied.must_close;
         }
     }
 

@@ -10,10 +10,10 @@ use openraft_rt::Instant as _;
 use crate::runtime::env::Runtime;
 
 /// One term of this node as the leader. Clones share the clock.
-pub(crate) struct Leading<R: Runtime> {
+pub(crate) struct LeaderState<R: Runtime> {
     pub(crate) term: u64,
-    /// The Unix time for `Op::Reopen`, until a restored cluster has applied it.
-    pub(crate) reopens_at: Option<u64>,
+    /// The Unix time for `Op::AdvanceFences`, until a restored cluster has applied it.
+    pub(crate) advances_fences_at: Option<u64>,
     clock: Arc<Mutex<Clock<R>>>,
 }
 
@@ -27,19 +27,24 @@ struct Clock<R: Runtime> {
     runs_until: R::Instant,
 }
 
-impl<R: Runtime> Clone for Leading<R> {
+impl<R: Runtime> Clone for LeaderState<R> {
     fn clone(&self) -> Self {
-        Self { term: self.term, reopens_at: self.reopens_at, clock: self.clock.clone() }
+        Self { term: self.term, advances_fences_at: self.advances_fences_at, clock: self.clock.clone() }
     }
 }
 
-impl<R: Runtime> Leading<R> {
+impl<R: Runtime> LeaderState<R> {
     /// A clock that starts now, and stops after `runs_for` unless [`Self::run_until`] is called.
-    pub(crate) fn begin(term: u64, start: ClusterTime, runs_for: Duration, reopens_at: Option<u64>) -> Self {
+    pub(crate) fn begin(
+        term: u64,
+        start: ClusterTime,
+        runs_for: Duration,
+        advances_fences_at: Option<u64>,
+    ) -> Self {
         let elected_at = R::Instant::now();
         let clock =
             Clock { start, elected_at, stood_still: Duration::ZERO, runs_until: elected_at + runs_for };
-        Self { term, reopens_at, clock: Arc::new(Mutex::new(clock)) }
+        Self { term, advances_fences_at, clock: Arc::new(Mutex::new(clock)) }
     }
 
     pub(crate) fn now(&self) -> ClusterTime {

@@ -10,26 +10,26 @@ use crate::requests::components::Components;
 use crate::requests::replica::Replica;
 use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::{NodeId, Runtime};
-use crate::start::open::OpenFolder;
+use crate::start::open::DataDir;
 
 /// Checks the storage ids and boots of peers.
-pub struct Directory<R: Runtime> {
+pub struct KnownPeers<R: Runtime> {
     /// Registrations found in the log at start, applied or not.
     from_log: Arc<BTreeMap<NodeId, StorageId>>,
     /// Set once the replica has started.
     replica: Arc<OnceLock<Weak<Components<R>>>>,
 }
 
-impl<R: Runtime> Clone for Directory<R> {
+impl<R: Runtime> Clone for KnownPeers<R> {
     fn clone(&self) -> Self {
         Self { from_log: self.from_log.clone(), replica: self.replica.clone() }
     }
 }
 
-impl<R: Runtime> Directory<R> {
+impl<R: Runtime> KnownPeers<R> {
     /// Creates the directory before the replica starts.
-    pub fn new(folder: &OpenFolder) -> Self {
-        Self { from_log: Arc::new(folder.registered.clone()), replica: Arc::default() }
+    pub fn new(directory: &DataDir) -> Self {
+        Self { from_log: Arc::new(directory.registered.clone()), replica: Arc::default() }
     }
 
     /// Uses the replica's applied state from now on.
@@ -47,7 +47,7 @@ impl<R: Runtime> Directory<R> {
     }
 }
 
-impl<R: Runtime> PeerDirectory for Directory<R> {
+impl<R: Runtime> PeerDirectory for KnownPeers<R> {
     fn check(&self, hello: &Hello) -> Result<(), Refusal> {
         let known = self.registered_storage(hello.node);
         if let Some(storage) = known.filter(|storage| storage.0 != hello.storage) {

@@ -1,7 +1,7 @@
 //! Turns HTTP responses into outcomes of the history. The history must never say more than the client knows.
 
 use holdfast_api::latest::{ErrorCode, GrantMany, Released, ReleasedMany};
-use holdfast_history::{Answer, Code, Holder, Mode, Outcome, Refusal};
+use holdfast_history::{Code, Holder, Mode, Outcome, Refusal, Success};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -34,10 +34,10 @@ impl Response {
     }
 }
 
-fn success(call: Call<'_>, lock: &str, body: &Value, may_be_forced: impl Fn(u64) -> bool) -> Option<Answer> {
+fn success(call: Call<'_>, lock: &str, body: &Value, may_be_forced: impl Fn(u64) -> bool) -> Option<Success> {
     let number = |field: &str| body[field].as_u64();
     let in_slots = |fence, ttl_field, slots| {
-        Some(Answer::Granted {
+        Some(Success::Granted {
             fence,
             ttl_ms: number(ttl_field)?,
             expires_in_ms: number("expires_in_ms")?,
@@ -62,21 +62,21 @@ fn success(call: Call<'_>, lock: &str, body: &Value, may_be_forced: impl Fn(u64)
         Call::Proclaim(_) => granted(number("fence")?, "expires_in_ms"),
         Call::Release(Attempt { kind: Kind::Many, .. }) => {
             let locks = ReleasedMany::deserialize(body).ok()?.locks;
-            Some(Answer::Released { fence: locks.iter().find(|released| released.name == lock)?.fence })
+            Some(Success::Released { fence: locks.iter().find(|released| released.name == lock)?.fence })
         }
         Call::Release(_) => {
             // During a minimum hold, a release takes effect later.
             let Released { fence, effective_in_ms, .. } = Released::deserialize(body).ok()?;
-            effective_in_ms.is_none().then_some(Answer::Released { fence })
+            effective_in_ms.is_none().then_some(Success::Released { fence })
         }
-        Call::HandOver(..) => Some(Answer::Released { fence: Some(number("fence")?) }),
+        Call::HandOver(..) => Some(Success::Released { fence: Some(number("fence")?) }),
         Call::RenewSession(_, holds) | Call::EndSession(_, holds) => {
             let fence = holds.iter().find(|(attempt, _)| *attempt.parts[0].lock == *lock)?.1;
             match call {
                 // A session outlives a hold that is revoked.
                 _ if may_be_forced(fence) => None,
                 Call::RenewSession(..) => granted(fence, "expires_in_ms"),
-                _ => (body["ended"] == true).then_some(Answer::Released { fence: Some(fence) }),
+                _ => (body["ended"] == true).then_some(Success::Released { fence: Some(fence) }),
             }
         }
         Call::Read(lock) => {
@@ -85,10 +85,10 @@ fn success(call: Call<'_>, lock: &str, body: &Value, may_be_forced: impl Fn(u64)
             let queue = body["queue"].as_array()?.iter().filter(|_| lock.usage != Usage::Election);
             let queue =
                 queue.map(|waiter| waiter["owner"].as_str().map(Into::into)).collect::<Option<_>>()?;
-            Some(Answer::Seen { holders, queue })
+            Some(Success::Seen { holders, queue })
         }
-        Call::SetLimit(..) => Some(Answer::Limited { limit: u32::deserialize(&body["limit"]).ok()? }),
-        Call::Force(..) => Some(Answer::Forced { fence: number("fence")? }),
+        Call::SetLimit(..) => Some(Success::Limited { limit: u32::deserialize(&body["limit"]).ok()? }),
+        Call::Force(..) => Some(Success::Forced { fence: number("fence")? }),
         Call::OpenSession { .. } => None,
     }
 }
@@ -190,7 +190,7 @@ mod tests {
         let holds = [("a", 7), ("b", FORCED)]
             .map(|(lock, fence)| (attempt(Kind::InSession(session.clone()), &[lock]), fence));
         let renewed =
-            Outcome::Ok(Answer::Granted { fence: 7, ttl_ms: 900, expires_in_ms: 900, slots: vec![] });
+            Outcome::Ok(Success::Granted { fence: 7, ttl_ms: 900, expires_in_ms: 900, slots: vec![] });
         assert_eq!(
             outcomes(Call::RenewSession(&session, &holds), 200, json!({"expires_in_ms": 900})),
             [Some(renewed), None]

@@ -14,9 +14,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// A query with argument `Q` and response `A`, handled by a member's component `S`.
-pub(crate) struct Question<S, Q, A> {
+pub(crate) struct PeerQuery<S, Q, A> {
     code: &'static [u8],
-    answer: fn(&S, Q) -> A,
+    response: fn(&S, Q) -> A,
 }
 
 /// An argument or an answer.
@@ -26,17 +26,17 @@ impl<T: Serialize + DeserializeOwned + 'static> Payload for T {}
 
 /// Why a member has given no answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NoAnswer {
+pub(crate) enum NoResponse {
     /// The member did not respond in time.
     Silent,
     /// The member runs an older version, or does not have the component that handles the query.
     NotUnderstood,
 }
 
-impl<S: Send + Sync + 'static, Q: Payload, A: Payload> Question<S, Q, A> {
-    /// No code may be a prefix of another. `answer` must not block.
-    pub(crate) const fn new(code: &'static [u8], answer: fn(&S, Q) -> A) -> Self {
-        Self { code, answer }
+impl<S: Send + Sync + 'static, Q: Payload, A: Payload> PeerQuery<S, Q, A> {
+    /// No code may be a prefix of another. `response` must not block.
+    pub(crate) const fn new(code: &'static [u8], response: fn(&S, Q) -> A) -> Self {
+        Self { code, response }
     }
 
     /// Queries all other members except `skipped`, and yields their responses as they arrive.
@@ -46,28 +46,28 @@ impl<S: Send + Sync + 'static, Q: Payload, A: Payload> Question<S, Q, A> {
         argument: &Q,
         timeout: Duration,
         skipped: &BTreeSet<u64>,
-    ) -> impl Stream<Item = (u64, Result<A, NoAnswer>)> + Unpin + Send + use<S, Q, A> {
-        let answers = replica.ask_peers(encode(self.code, argument), timeout, skipped);
-        answers.map(|(node, answer)| (node, decode(answer)))
+    ) -> impl Stream<Item = (u64, Result<A, NoResponse>)> + Unpin + Send + use<S, Q, A> {
+        let responses = replica.ask_peers(encode(self.code, argument), timeout, skipped);
+        responses.map(|(node, response)| (node, decode(response)))
     }
 
     /// This member's own answer.
-    pub(crate) fn answer(&self, part: &S, argument: Q) -> A {
-        (self.answer)(part, argument)
+    pub(crate) fn respond(&self, part: &S, argument: Q) -> A {
+        (self.response)(part, argument)
     }
 
     /// Registers a handler for this query, which responds until `part` is dropped.
     pub(crate) fn serve(self, replica: &NodeReplica, part: &Arc<S>) {
         let part = Arc::downgrade(part);
-        replica.answer_peers(Arc::new(move |message| {
-            part.upgrade().and_then(|part| self.answer_message(&part, message)).unwrap_or_default()
+        replica.handle_peer_messages(Arc::new(move |message| {
+            part.upgrade().and_then(|part| self.handle_message(&part, message)).unwrap_or_default()
         }));
     }
 
     /// Handles an encoded query. Returns `None` if the message is a different query or cannot be decoded.
-    fn answer_message(&self, part: &S, message: &[u8]) -> Option<Bytes> {
+    fn handle_message(&self, part: &S, message: &[u8]) -> Option<Bytes> {
         let argument = postcard::from_bytes(message.strip_prefix(self.code)?).ok()?;
-        Some(encode(&[], &self.answer(part, argument)))
+        Some(encode(&[], &self.respond(part, argument)))
     }
 }
 
@@ -75,27 +75,27 @@ fn encode(code: &[u8], payload: &impl Serialize) -> Bytes {
     postcard::to_extend(payload, code.to_vec()).expect("these types have an encoding").into()
 }
 
-fn decode<A: Payload>(answer: Option<Bytes>) -> Result<A, NoAnswer> {
-    postcard::from_bytes(&answer.ok_or(NoAnswer::Silent)?).map_err(|_| NoAnswer::NotUnderstood)
+fn decode<A: Payload>(response: Option<Bytes>) -> Result<A, NoResponse> {
+    postcard::from_bytes(&response.ok_or(NoResponse::Silent)?).map_err(|_| NoResponse::NotUnderstood)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const LENGTH: Question<(), String, usize> = Question::new(&[0x7f, 2], |(), text| text.len());
+    const LENGTH: PeerQuery<(), String, usize> = PeerQuery::new(&[0x7f, 2], |(), text| text.len());
 
     #[test]
     fn a_peer_query_is_encoded_as_its_code_and_its_argument() {
         let message = encode(LENGTH.code, &"abc");
         assert_eq!(message, b"\x7f\x02\x03abc"[..]);
-        assert_eq!(decode(LENGTH.answer_message(&(), &message)), Ok(3_usize));
-        assert_eq!(LENGTH.answer_message(&(), b"\x7f\x01\x03abc"), None);
+        assert_eq!(decode(LENGTH.handle_message(&(), &message)), Ok(3_usize));
+        assert_eq!(LENGTH.handle_message(&(), b"\x7f\x01\x03abc"), None);
     }
 
     #[test]
     fn an_unsupported_peer_query_is_distinguished_from_no_response() {
-        assert_eq!(decode::<usize>(Some(Bytes::new())), Err(NoAnswer::NotUnderstood));
-        assert_eq!(decode::<usize>(None), Err(NoAnswer::Silent));
+        assert_eq!(decode::<usize>(Some(Bytes::new())), Err(NoResponse::NotUnderstood));
+        assert_eq!(decode::<usize>(None), Err(NoResponse::Silent));
     }
 }

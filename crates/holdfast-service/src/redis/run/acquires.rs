@@ -11,7 +11,7 @@ use holdfast_redis::Reply;
 use super::command::PreparedCommand;
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::state::{RedisService, is_warning_due};
-use crate::redis_clients::{Blocker, RefusedTake};
+use crate::redis_clients::{Blocker, RefusedAcquire};
 
 /// A value of at least this length is assumed to be a random token.
 const TOKEN_LEN_MIN: usize = 16;
@@ -20,14 +20,14 @@ const REDLOCK_WINDOW_MS: u64 = 1_000;
 
 /// The lock attempts in one run of a batch or a transaction.
 #[derive(Default)]
-pub(super) struct TakeCounts {
+pub(super) struct AcquireCounts {
     pub(super) granted: Vec<Key>,
-    refused: Vec<RefusedTake>,
+    refused: Vec<RefusedAcquire>,
     /// A lock that was found freshly held with this attempt's own token, and the holder's connection. This suggests Redlock.
     repeated: Option<(Key, u64)>,
 }
 
-impl TakeCounts {
+impl AcquireCounts {
     pub(super) fn add_refused(&mut self, later: Self) {
         self.refused.extend(later.refused);
         self.repeated = later.repeated.or(self.repeated.take());
@@ -47,7 +47,7 @@ impl TakeCounts {
         {
             return;
         }
-        let Some((name, values)) = refused_take(command, reply) else { return };
+        let Some((name, values)) = refused_acquire(command, reply) else { return };
         let Ok(key) = Key::new(db, name) else { return };
         let token = values.iter().find(|value| value.len() >= TOKEN_LEN_MIN);
         let blocker = match (draft.peek(&key), draft.taker(&key)) {
@@ -67,12 +67,12 @@ impl TakeCounts {
             (Found::Absent | Found::Value(_), _) => return,
         };
         let token = token.map(|token| BuildHasherDefault::<DefaultHasher>::new().hash_one(token));
-        self.refused.push(RefusedTake { key, token, blocker });
+        self.refused.push(RefusedAcquire { key, token, blocker });
     }
 }
 
 /// If a command without effects looks like a lock attempt, returns its key and candidate tokens.
-fn refused_take<'a>(command: &'a PreparedCommand, reply: &Reply) -> Option<(&'a Bytes, &'a [Bytes])> {
+fn refused_acquire<'a>(command: &'a PreparedCommand, reply: &Reply) -> Option<(&'a Bytes, &'a [Bytes])> {
     let args = &command.request.args;
     match (&command.script, command.request.command.name) {
         (Some(Ok((cached, eval))), _) if cached.may_take => Some((eval.keys.first()?, &eval.arguments)),
@@ -88,32 +88,32 @@ fn refused_take<'a>(command: &'a PreparedCommand, reply: &Reply) -> Option<(&'a 
 
 impl RedisService {
     /// Records the lock attempts of a job's final run.
-    pub(super) fn count_takes(&self, takes: TakeCounts, caller: &RedisCaller) {
+    pub(super) fn count_acquires(&self, acquires: AcquireCounts, caller: &RedisCaller) {
         let count = |key: &Key, code| {
-            self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).answered(code);
+            self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).responded(code);
         };
         let RedisCaller { owner, connection, .. } = caller;
         let clients = &self.service.redis_clients;
-        for take in &takes.refused {
-            let name = take.key.display_name();
-            clients.pollers.refused(&name, take, owner, *connection);
-            if take.blocker == Blocker::PlainKey {
+        for acquire in &acquires.refused {
+            let name = acquire.key.display_name();
+            clients.pollers.refused(&name, acquire, owner, *connection);
+            if acquire.blocker == Blocker::PlainKey {
                 continue;
             }
-            count(&take.key, Some(ErrorCode::Held));
+            count(&acquire.key, Some(ErrorCode::Held));
             self.service.count_refusal(&name, owner);
-            clients.sleepers.refused(&take.key, owner, *connection);
-            if clients.registries.refused(&name, take, owner, *connection) {
-                clients.pollers.stop(&take.key, *connection);
+            clients.sleepers.refused(&acquire.key, owner, *connection);
+            if clients.registries.refused(&name, acquire, owner, *connection) {
+                clients.pollers.stop(&acquire.key, *connection);
             }
         }
-        for key in &takes.granted {
+        for key in &acquires.granted {
             count(key, None);
             clients.pollers.stop(key, *connection);
             clients.sleepers.granted(key, *connection);
             clients.registries.granted(key, *connection);
         }
-        if let Some((key, connection)) = takes.repeated
+        if let Some((key, connection)) = acquires.repeated
             && !self.service.replica.is_local_connection(connection)
         {
             self.metrics().count_redlock();

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// An HTTP response.
 #[derive(Clone, Debug)]
-pub struct Answer {
+pub struct Response {
     /// HTTP status.
     pub status: u16,
     /// HTTP headers.
@@ -20,7 +20,7 @@ pub struct Answer {
 
 /// Why there was no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NoAnswer {
+pub enum NoResponse {
     /// The connection was refused or broke.
     Broken(String),
     /// The response did not arrive within the guaranteed time.
@@ -28,9 +28,9 @@ pub enum NoAnswer {
 }
 
 /// A response or a transport failure.
-pub type Reply = Result<Answer, NoAnswer>;
+pub type Reply = Result<Response, NoResponse>;
 
-impl Answer {
+impl Response {
     /// Whether the status is 200.
     pub fn is_ok(&self) -> bool {
         self.status == 200
@@ -47,7 +47,7 @@ impl Answer {
     }
 
     /// Whether the client should retry, because there is no leader or the outcome is unknown.
-    pub fn is_unanswered(&self) -> bool {
+    pub fn has_no_outcome(&self) -> bool {
         matches!(self.status, 503 | 504)
     }
 

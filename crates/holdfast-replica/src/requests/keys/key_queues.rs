@@ -11,7 +11,7 @@ use tokio::sync::oneshot;
 
 /// A queue for each key. A call joins all its queues atomically, so calls cannot deadlock.
 #[derive(Default)]
-pub(crate) struct Turns(Mutex<Queues>);
+pub(crate) struct KeyQueues(Mutex<Queues>);
 
 #[derive(Default)]
 struct Queues {
@@ -24,12 +24,12 @@ struct Queues {
 
 /// A place in the queues of some keys. Dropping it lets the next calls in.
 pub(crate) struct Turn<'a> {
-    turns: &'a Turns,
+    key_queues: &'a KeyQueues,
     ticket: u64,
     keys: Vec<Key>,
 }
 
-impl Turns {
+impl KeyQueues {
     /// Joins the queues. The receiver, if there is one, resolves when the turn has come.
     pub(crate) fn join(&self, mut keys: Vec<Key>) -> (Turn<'_>, Option<oneshot::Receiver<()>>) {
         keys.sort_unstable();
@@ -53,7 +53,7 @@ impl Turns {
             queues.waiting.insert(ticket, (behind, sender));
             ready
         });
-        (Turn { turns: self, ticket, keys }, ready)
+        (Turn { key_queues: self, ticket, keys }, ready)
     }
 
     fn lock(&self) -> MutexGuard<'_, Queues> {
@@ -85,7 +85,7 @@ impl Queues {
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let mut queues = self.turns.lock();
+        let mut queues = self.key_queues.lock();
         queues.waiting.remove(&self.ticket);
         self.keys.drain(..).for_each(|key| queues.leave(key, self.ticket));
     }
@@ -97,18 +97,18 @@ mod tests {
 
     #[test]
     fn a_call_that_writes_a_key_twice_does_not_wait_for_itself() {
-        let turns = Turns::default();
-        let (turn, ready) = turns.join([b"a", b"b", b"a"].map(|name| Key::new(0, name).unwrap()).into());
+        let key_queues = KeyQueues::default();
+        let (turn, ready) = key_queues.join([b"a", b"b", b"a"].map(|name| Key::new(0, name).unwrap()).into());
         assert!(ready.is_none());
         drop(turn);
-        assert!(turns.lock().behind.is_empty());
+        assert!(key_queues.lock().behind.is_empty());
     }
 
     #[test]
     fn a_call_proceeds_when_all_earlier_writers_of_its_keys_have_left() {
-        let turns = Turns::default();
+        let key_queues = KeyQueues::default();
         let join =
-            |names: &str| turns.join(names.bytes().map(|name| Key::new(0, &[name]).unwrap()).collect());
+            |names: &str| key_queues.join(names.bytes().map(|name| Key::new(0, &[name]).unwrap()).collect());
         let ((a, None), (b, None)) = (join("a"), join("b")) else { panic!("they share no key") };
         let (gone, _) = join("a");
         let ((both, Some(mut first)), (last, Some(mut second))) = (join("ab"), join("b")) else {
@@ -121,6 +121,6 @@ mod tests {
         drop(both);
         assert!(second.try_recv().is_ok());
         drop(last);
-        assert!(turns.lock().behind.is_empty() && turns.lock().waiting.is_empty());
+        assert!(key_queues.lock().behind.is_empty() && key_queues.lock().waiting.is_empty());
     }
 }

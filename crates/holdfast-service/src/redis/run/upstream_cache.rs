@@ -20,7 +20,7 @@ use crate::redis::errors::{reply_of, within};
 use crate::redis::state::RedisService;
 
 /// The maximum number of queries per job. A script may use different keys in each run.
-const QUESTIONS_MAX: usize = 8;
+const QUERIES_MAX: usize = 8;
 /// How many of the job's declared keys are added to a query, to save round trips.
 const KEYS_AHEAD_MAX: usize = 256;
 
@@ -36,27 +36,27 @@ pub(crate) trait OtherStore: Send + Sync {
 
 /// A job's cached responses from the other store.
 #[derive(Default)]
-pub(super) struct Absences(Mutex<Told>);
+pub(super) struct UpstreamCache(Mutex<CachedReplies>);
 
 #[derive(Default)]
-struct Told {
-    /// The responses are only valid while the upstream state has this tenure.
-    tenure: u64,
-    answers: BTreeMap<Key, Result<(), Arc<str>>>,
+struct CachedReplies {
+    /// The responses are only valid while the upstream state has this migration epoch.
+    migration_epoch: u64,
+    replies: BTreeMap<Key, Result<(), Arc<str>>>,
 }
 
 impl RedisService {
     /// Like [`Self::commit_job`], but queries the other store and reruns the job if a key's absence is unconfirmed.
     pub(super) async fn commit_asking(&self, job: &Arc<Job>) -> Result<Done, TransactFailure> {
-        let mut questions = 0;
+        let mut peer_queries = 0;
         loop {
             let done = self.commit_job(job).await?;
-            let is_due = !done.unasked.is_empty() && questions < QUESTIONS_MAX;
+            let is_due = !done.unasked.is_empty() && peer_queries < QUERIES_MAX;
             let Some(store) = self.other_store.get().filter(|_| is_due) else { return Ok(done) };
             let asked = timeout_at(job.deadline - COMMIT_TIME_MIN, store.confirm_absent(&done.unasked)).await;
-            let Ok(answers) = asked else { return Ok(done) };
-            job.absences.0.lock().answers.extend(done.unasked.into_iter().zip(answers));
-            questions += 1;
+            let Ok(replies) = asked else { return Ok(done) };
+            job.upstream_cache.0.lock().replies.extend(done.unasked.into_iter().zip(replies));
+            peer_queries += 1;
         }
     }
 
@@ -65,15 +65,18 @@ impl RedisService {
         let Some(store) = self.other_store.get() else { return };
         let mut keys = Vec::from_iter(draft.absent_keys(start).cloned());
         store.retain_uncopied(draft, &mut keys);
-        let mut told = job.absences.0.lock();
-        if told.tenure != draft.upstream().tenure {
-            *told = Told { tenure: draft.upstream().tenure, ..Told::default() };
+        let mut told = job.upstream_cache.0.lock();
+        if told.migration_epoch != draft.upstream().migration_epoch {
+            *told = CachedReplies {
+                migration_epoch: draft.upstream().migration_epoch,
+                ..CachedReplies::default()
+            };
         }
-        keys.retain(|key| told.answers.get(key) != Some(&Ok(())));
+        keys.retain(|key| told.replies.get(key) != Some(&Ok(())));
         let Some(first) = keys.first() else { return };
         // This node may be lagging, so record the read to have the key's absence validated.
         draft.peek(first);
-        if let Some(Err(why)) = told.answers.get(first) {
+        if let Some(Err(why)) = told.replies.get(first) {
             done.refusal = Some(store.refuse(first, why));
             return;
         }
@@ -102,15 +105,17 @@ impl RedisService {
         }
         let deadline = caller.deadline();
         let read = self.service.replica.read(Consistency::Linearizable, |table, now| table.draft(now, 0));
-        let draft = within(deadline, read).await?.map_err(|unanswered| reply_of(&unanswered.into()))?;
+        let draft = within(deadline, read).await?.map_err(|request_error| reply_of(&request_error.into()))?;
         let mut keys = Vec::from_iter(names().filter_map(|name| Key::new(caller.db, name).ok()));
         keys.retain(|key| draft.find(key) == Found::Absent);
         store.retain_uncopied(&draft, &mut keys);
         if keys.is_empty() {
             return Ok(());
         }
-        let answers = within(deadline, store.confirm_absent(&keys)).await?;
-        keys.iter().zip(answers).try_for_each(|(key, answer)| answer.map_err(|why| store.refuse(key, &why)))
+        let replies = within(deadline, store.confirm_absent(&keys)).await?;
+        keys.iter()
+            .zip(replies)
+            .try_for_each(|(key, response)| response.map_err(|why| store.refuse(key, &why)))
     }
 }
 

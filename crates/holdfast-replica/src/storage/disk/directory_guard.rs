@@ -14,10 +14,10 @@ use rustix::io::Errno;
 
 use super::stats::DiskStats;
 
-pub(super) struct FolderGuard {
+pub(super) struct DirectoryGuard {
     path: PathBuf,
     /// Kept open, so that syncs work when the process runs out of descriptors.
-    folder: TrackedFile,
+    directory: TrackedFile,
     lock_path: PathBuf,
     /// Released when the last lane stops.
     lock: TrackedFile,
@@ -25,7 +25,7 @@ pub(super) struct FolderGuard {
     stats: Arc<DiskStats>,
 }
 
-impl FolderGuard {
+impl DirectoryGuard {
     /// `lock` is the open file at `lock_path`, held exclusively.
     pub(super) fn new(
         path: &Path,
@@ -33,8 +33,8 @@ impl FolderGuard {
         lock: File,
         stats: Arc<DiskStats>,
     ) -> io::Result<Self> {
-        let (folder, lock) = (TrackedFile::new(File::open(path)?)?, TrackedFile::new(lock)?);
-        Ok(Self { path: path.to_owned(), folder, lock_path, lock, stats })
+        let (directory, lock) = (TrackedFile::new(File::open(path)?)?, TrackedFile::new(lock)?);
+        Ok(Self { path: path.to_owned(), directory, lock_path, lock, stats })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -43,7 +43,7 @@ impl FolderGuard {
 
     /// Makes the names in the data directory durable.
     pub(super) fn sync(&self) -> io::Result<()> {
-        self.folder.file.sync_all()
+        self.directory.file.sync_all()
     }
 
     /// Whether the path still leads to the data directory, and its lock still keeps others out.
@@ -51,7 +51,7 @@ impl FolderGuard {
     /// # Errors
     /// A message with the cause and the remedy.
     pub(super) fn check(&self) -> io::Result<()> {
-        self.check_folder()?;
+        self.check_directory()?;
         self.lock.look_up(&self.lock_path).map_err(|found| {
             self.lost(format!(
                 "the file {} was removed or replaced while this node was running: {found}. That file keeps \
@@ -62,8 +62,8 @@ impl FolderGuard {
         })
     }
 
-    fn check_folder(&self) -> io::Result<()> {
-        self.folder.look_up(&self.path).map_err(|found| {
+    fn check_directory(&self) -> io::Result<()> {
+        self.directory.look_up(&self.path).map_err(|found| {
             let path = self.path.display();
             self.lost(format!(
                 "the data directory {path} was moved, removed or replaced while this node was running: \
@@ -76,10 +76,10 @@ impl FolderGuard {
     /// Whether the data directory's path and the name still lead to this open file.
     ///
     /// # Errors
-    /// As [`FolderGuard::check`].
+    /// As [`DirectoryGuard::check`].
     pub(super) fn check_file(&self, name: &str, file: &TrackedFile) -> io::Result<()> {
         let Err(found) = file.look_up(&self.path.join(name)) else { return Ok(()) };
-        self.check_folder()?;
+        self.check_directory()?;
         Err(self.lost(format!(
             "{name} was removed from the data directory {}, or replaced, while this node was running: \
              {found}. No writes have been acknowledged since then. If the file was moved, put it back, \

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use holdfast_access::Right;
+use holdfast_access::Permission;
 use holdfast_api::latest::{
     Activity, Durations, HoldSummary, HostSummary, LockState, LockSummary, LockTotals, LostHold, Overview,
     PrefixTotals, Timeline, TimelineStep,
 };
 use holdfast_core::{
     Counts, Criteria, Filter, HOUR_MS, HoldRow, HostRow, LockName, LockRow, LockScan, LossRow, Order, Owner,
-    STEP_MS, SurveyPage, SurveyQuery, Totals,
+    ReportPage, ReportQuery, STEP_MS, Totals,
 };
 use holdfast_replica::requests::Consistency;
 use tokio::time::Instant;
@@ -27,48 +27,48 @@ impl Service {
         context: &RequestContext,
         selection: &Selection,
         criteria: Criteria,
-        page: SurveyPage,
+        page: ReportPage,
         step_ms: u64,
         consistency: Consistency,
     ) -> ServiceResult<Overview> {
         self.run(context, Operation::GetOverview, Scope::Selection(selection), || async move {
             let scan = self.scan(consistency).await?;
-            let ranges = self.ranges_with(context, Right::Read, selection);
+            let ranges = self.ranges_with(context, Permission::Read, selection);
             let (restricted, is_by_name) = (!ranges.contains(&selection.range()), page.order == Order::Name);
-            let query = SurveyQuery {
+            let query = ReportQuery {
                 filter: Filter::new(ranges, criteria),
                 parent: selection.start().into(),
                 page,
                 step_ms,
             };
-            let Surveyed { survey, seq, at } = &*self.survey(scan, query, consistency).await?;
+            let Surveyed { lock_report, seq, at } = &*self.lock_report(scan, query, consistency).await?;
             let prefix = |(prefix, sums): &(String, Totals)| PrefixTotals {
                 prefix: prefix.clone(),
                 totals: totals(sums),
             };
             Ok(Overview {
-                totals: totals(&survey.totals),
-                sessions: survey.sessions,
-                contended: survey.contended.iter().map(summary).collect(),
-                locks: survey.locks.iter().map(summary).collect(),
-                next: survey
+                totals: totals(&lock_report.totals),
+                sessions: lock_report.sessions,
+                contended: lock_report.contended.iter().map(summary).collect(),
+                locks: lock_report.locks.iter().map(summary).collect(),
+                next: lock_report
                     .locks
                     .last()
-                    .filter(|_| survey.has_more && is_by_name)
+                    .filter(|_| lock_report.has_more && is_by_name)
                     .map(|last| last.name.clone()),
-                prefixes: survey.prefixes.iter().map(prefix).collect(),
-                prefixes_total: survey.prefixes_total,
-                losses: survey.losses.iter().map(lost_hold).collect(),
-                losses_total: survey.losses_total,
-                hosts: survey.hosts.iter().map(host).collect(),
-                hosts_total: survey.hosts_total,
+                prefixes: lock_report.prefixes.iter().map(prefix).collect(),
+                prefixes_total: lock_report.prefixes_total,
+                losses: lock_report.losses.iter().map(lost_hold).collect(),
+                losses_total: lock_report.losses_total,
+                hosts: lock_report.hosts.iter().map(host).collect(),
+                hosts_total: lock_report.hosts_total,
                 timeline: Timeline {
-                    step_ms: survey.timeline.step_ms,
-                    covers_ms: survey.timeline.covers_ms,
-                    steps: survey.timeline.steps.iter().map(step).collect(),
+                    step_ms: lock_report.timeline.step_ms,
+                    covers_ms: lock_report.timeline.covers_ms,
+                    steps: lock_report.timeline.steps.iter().map(step).collect(),
                 },
-                complete: survey.covers_ms == HOUR_MS,
-                covers_ms: survey.covers_ms,
+                complete: lock_report.covers_ms == HOUR_MS,
+                covers_ms: lock_report.covers_ms,
                 restricted,
                 age_ms: at.elapsed().as_millis() as u64,
                 seq: *seq,
@@ -112,15 +112,16 @@ impl Service {
         Ok(scan.with_redis_waiters(self.redis_clients.waiters(None)))
     }
 
-    pub(super) async fn survey(
+    pub(super) async fn lock_report(
         &self,
         scan: LockScan,
-        query: SurveyQuery,
+        query: ReportQuery,
         consistency: Consistency,
     ) -> ServiceResult<Arc<Surveyed>> {
         let at = Instant::now();
-        let survey = move |(query, _): &(_, _)| Surveyed { survey: scan.survey(query), seq: scan.seq(), at };
-        Ok(self.overview.scans.shared((query, consistency), survey).await?)
+        let lock_report =
+            move |(query, _): &(_, _)| Surveyed { lock_report: scan.lock_report(query), seq: scan.seq(), at };
+        Ok(self.overview.scans.shared((query, consistency), lock_report).await?)
     }
 }
 
@@ -152,23 +153,23 @@ fn summary(row: &LockRow) -> LockSummary {
         holders: row.holders,
         hold: row.hold.as_ref().map(hold),
         election: row.is_election,
-        redis: row.is_take,
+        redis: row.is_redis_lock,
         blocked_by_key: row.plain_key.is_some(),
-        no_progress_ms: row.demand.no_progress_ms,
-        stuck: row.demand.is_stuck(),
-        silent: row.demand.overdue > 0,
+        no_progress_ms: row.stats.no_progress_ms,
+        stuck: row.stats.is_stuck(),
+        silent: row.stats.overdue > 0,
         limit: row.permits.map(|(_, limit)| limit),
         permits_out: row.permits.map(|(out, _)| out),
         delay_ms: row.delay_ms,
-        contended: row.demand.is_contended,
-        waiting: row.demand.waiters,
-        longest_wait_ms: row.demand.longest_wait_ms,
-        waited_ms: row.demand.waited_ms,
-        refused: row.demand.refused,
-        refused_during_hold: row.demand.refused_during_hold,
+        contended: row.stats.is_contended,
+        waiting: row.stats.waiters,
+        longest_wait_ms: row.stats.longest_wait_ms,
+        waited_ms: row.stats.waited_ms,
+        refused: row.stats.refused,
+        refused_during_hold: row.stats.refused_during_hold,
         last_refused_owner: row.last_refusal.as_ref().map(|(owner, _)| owner.to_string()),
         last_refused_ms_ago: row.last_refusal.as_ref().map(|(_, ago_ms)| *ago_ms),
-        lost: row.demand.lost,
+        lost: row.stats.lost,
     }
 }
 

@@ -5,13 +5,13 @@ use std::sync::mpsc::channel;
 
 use bytes::Bytes;
 use holdfast_replica::runtime::env::{Disk, DiskLane};
-use holdfast_replica::storage::disk::FolderDisk;
+use holdfast_replica::storage::disk::DirectoryDisk;
 use holdfast_replica::storage::log::{Log, LogError};
 
 use crate::model::{LIMITS, Model, STORAGE, entry};
 
 /// Opening waits for the disk's thread: poll until it has answered.
-fn open(disk: &Arc<FolderDisk>) -> Result<Log, LogError> {
+fn open(disk: &Arc<DirectoryDisk>) -> Result<Log, LogError> {
     let (wake, woken) = channel();
     let waker = std::task::Waker::from(Arc::new(Wake(std::sync::Mutex::new(wake))));
     let mut opening = Box::pin(Log::open_with(disk.clone(), STORAGE, LIMITS));
@@ -34,8 +34,8 @@ impl std::task::Wake for Wake {
 
 #[test]
 fn a_log_on_a_real_disk_survives_a_reopen() {
-    let folder = tempfile::tempdir().unwrap();
-    let disk = Arc::new(FolderDisk::open(folder.path()).unwrap());
+    let directory = tempfile::tempdir().unwrap();
+    let disk = Arc::new(DirectoryDisk::open(directory.path()).unwrap());
     let log = open(&disk).unwrap();
     let (tell, told) = channel();
     for index in 0..100 {
@@ -57,11 +57,11 @@ fn a_log_on_a_real_disk_survives_a_reopen() {
     let files = disk.list().unwrap();
     assert!(files.len() > 3);
     let newest = files.last().unwrap();
-    let (newest, len_with_room) = (folder.path().join(newest), disk.len(newest).unwrap());
+    let (newest, len_with_room) = (directory.path().join(newest), disk.len(newest).unwrap());
 
     drop((log, disk));
     assert!(newest.metadata().unwrap().len() < len_with_room, "the room is given back");
-    let disk = Arc::new(FolderDisk::open(folder.path()).unwrap());
+    let disk = Arc::new(DirectoryDisk::open(directory.path()).unwrap());
     let log = open(&disk).unwrap();
     assert_eq!(Model::of(&log), written);
     assert_eq!((written.entries.len(), log.boot()), (100, 2));

@@ -6,28 +6,28 @@ use std::collections::BTreeSet;
 use crate::activity::recent::first_segment;
 use crate::activity::series::{Counts, MINUTE_MS};
 use crate::values::ids::SessionId;
-use crate::views::contention::{Demand, LockRow, Order, Rank};
+use crate::views::contention::{ContentionStats, LockRow, Order, Rank};
 use crate::views::filter::Filter;
 use crate::views::hosts::{HostRow, Hosts};
 use crate::views::scan::{Entry, LockScan};
 use crate::views::timeline::{LossRow, Losses, RANKED_MAX, Timeline};
 
-/// The parameters of a survey.
+/// The parameters of a lock report.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SurveyQuery {
+pub struct ReportQuery {
     /// Selects the locks to include.
     pub filter: Filter,
     /// The prefix whose children are counted.
     pub parent: String,
-    /// The page to return in [`Survey::locks`].
-    pub page: SurveyPage,
-    /// The step of [`Survey::timeline`]: a multiple of [`crate::STEP_MS`], up to a minute.
+    /// The page to return in [`LockReport::locks`].
+    pub page: ReportPage,
+    /// The step of [`LockReport::timeline`]: a multiple of [`crate::STEP_MS`], up to a minute.
     pub step_ms: u64,
 }
 
-/// The sort order and pagination of a survey.
+/// The sort order and pagination of a lock report.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SurveyPage {
+pub struct ReportPage {
     /// The order.
     pub order: Order,
     /// Whether the order is reversed.
@@ -38,9 +38,9 @@ pub struct SurveyPage {
     pub limit: usize,
 }
 
-/// The result of a survey.
+/// The result of a lock report.
 #[derive(Debug)]
-pub struct Survey {
+pub struct LockReport {
     /// The totals for all matching locks. If the filter has no criteria and selects all names or whole top-level prefixes,
     /// refusals and losses are exact even when `covers_ms` is short.
     pub totals: Totals,
@@ -83,7 +83,7 @@ pub struct Totals {
     pub contended: u64,
     /// Present waiters.
     pub waiting: u64,
-    /// The waiters on standby: candidates of an election whose leader renews, and [`Demand::once_standby`].
+    /// The waiters on standby: candidates of an election whose leader renews, and [`ContentionStats::once_standby`].
     pub standby: u64,
     /// Refusals in the last hour.
     pub refused: u64,
@@ -98,25 +98,25 @@ pub struct Totals {
 }
 
 impl Totals {
-    fn add(&mut self, entry: &Entry<'_>, demand: &Demand) {
+    fn add(&mut self, entry: &Entry<'_>, stats: &ContentionStats) {
         self.locks += 1;
-        self.stuck += u64::from(demand.is_stuck());
-        self.overdue += demand.overdue;
+        self.stuck += u64::from(stats.is_stuck());
+        self.overdue += stats.overdue;
         self.never_expiring += u64::from(entry.never_expires());
         self.held += u64::from(entry.holders().next().is_some());
-        self.waited_for += u64::from(demand.waiters > 0);
-        self.contended += u64::from(demand.is_contended);
-        self.waiting += demand.waiters;
-        self.standby += if demand.is_contended { demand.once_standby } else { demand.waiters };
-        self.refused = self.refused.saturating_add(demand.refused);
-        self.lost = self.lost.saturating_add(demand.lost);
+        self.waited_for += u64::from(stats.waiters > 0);
+        self.contended += u64::from(stats.is_contended);
+        self.waiting += stats.waiters;
+        self.standby += if stats.is_contended { stats.once_standby } else { stats.waiters };
+        self.refused = self.refused.saturating_add(stats.refused);
+        self.lost = self.lost.saturating_add(stats.lost);
     }
 }
 
 impl LockScan {
     /// Looks at every lock that passes the filter.
-    pub fn survey(&self, query: &SurveyQuery) -> Survey {
-        let SurveyQuery { filter, parent, page, step_ms } = query;
+    pub fn lock_report(&self, query: &ReportQuery) -> LockReport {
+        let ReportQuery { filter, parent, page, step_ms } = query;
         let mut hosts = Hosts::default();
         let (mut contended, mut locks) = (Top::new(RANKED_MAX), Top::new(page.limit + 1));
         let (mut totals, mut children) = (Totals::default(), Children::of(parent));
@@ -124,21 +124,22 @@ impl LockScan {
         let mut sessions = BTreeSet::new();
         let is_everything = filter.has_all_names() && !filter.has_criteria();
         for entry in self.entries(filter, None) {
-            let demand = self.demand(&entry);
-            if !entry.is_in_use() && demand == Demand::default() {
+            let stats = self.stats(&entry);
+            if !entry.is_in_use() && stats == ContentionStats::default() {
                 continue;
             }
-            totals.add(&entry, &demand);
-            children.add(&entry, &demand);
-            self.add_to_hosts(&mut hosts, filter, &entry, &demand);
-            if demand.is_contended {
-                contended.offer(self.rank(Order::Contention, &entry, &demand, 0), entry);
+            totals.add(&entry, &stats);
+            children.add(&entry, &stats);
+            self.add_to_hosts(&mut hosts, filter, &entry, &stats);
+            if stats.is_contended {
+                contended.offer(self.rank(Order::Contention, &entry, &stats, 0), entry);
             }
             if page.may_have(entry.name) {
-                let rank = self.rank(page.order, &entry, &demand, totals.locks);
+                let rank = self.rank(page.order, &entry, &stats, totals.locks);
                 locks.offer(if page.is_reversed { rank.map(|part| !part) } else { rank }, entry);
             }
-            for (at, refusals) in entry.past.refusals.into_iter().flat_map(|tally| tally.last_hour(self.now))
+            for (at, refusals) in
+                entry.recent.refusals.into_iter().flat_map(|tally| tally.last_hour(self.now))
             {
                 by_lock.add(at, &Counts { refusals, ..Counts::default() });
             }
@@ -152,7 +153,7 @@ impl LockScan {
         let rows = |entries: &[Entry<'_>]| entries.iter().map(|entry| self.row(filter, entry)).collect();
         let (locks, (prefixes, prefixes_total)) = (locks.finish(), children.finish());
         let (hosts, hosts_total) = hosts.finish();
-        Survey {
+        LockReport {
             totals: Totals { refused, lost, ..totals },
             sessions: (sessions.len() + self.other_sessions(filter, &sessions)) as u64,
             covers_ms: by_lock.covers_ms,
@@ -174,15 +175,15 @@ impl LockScan {
         hosts: &mut Hosts<'a>,
         filter: &Filter,
         entry: &Entry<'a>,
-        demand: &Demand,
+        stats: &ContentionStats,
     ) {
-        if demand.overdue > 0 {
+        if stats.overdue > 0 {
             for (owner, left_ms) in self.overdue(entry).filter(|(owner, _)| filter.is_owner(owner)) {
                 hosts.add_overdue(owner.as_str(), entry.name, left_ms);
             }
         }
         if let Some(last) =
-            entry.past.losses.filter(|last| demand.lost > 0 && filter.is_owner(&last.note.owner))
+            entry.recent.losses.filter(|last| stats.lost > 0 && filter.is_owner(&last.note.owner))
         {
             hosts.add_lost(last.note.owner.as_str(), entry.name, self.now.since(last.last_at));
         }
@@ -216,7 +217,7 @@ impl LockScan {
     }
 }
 
-impl SurveyPage {
+impl ReportPage {
     fn may_have(&self, name: &str) -> bool {
         match self.after.as_deref().filter(|_| self.order == Order::Name) {
             Some(after) if self.is_reversed => name < after,
@@ -273,13 +274,13 @@ impl<'a> Children<'a> {
         Self { parent, current: None, top: Top::new(RANKED_MAX), total: 0 }
     }
 
-    fn add(&mut self, entry: &Entry<'a>, demand: &Demand) {
+    fn add(&mut self, entry: &Entry<'a>, stats: &ContentionStats) {
         let Some(segment) = entry.name.strip_prefix(self.parent).and_then(first_segment) else { return };
         let child = &entry.name[..self.parent.len() + segment.len()];
         if self.current.is_some_and(|(current, _)| current != child) {
             self.end_run();
         }
-        self.current.get_or_insert((child, Totals::default())).1.add(entry, demand);
+        self.current.get_or_insert((child, Totals::default())).1.add(entry, stats);
     }
 
     fn end_run(&mut self) {

@@ -102,10 +102,10 @@ async fn a_new_cluster_offers_both_ways_to_sign_in_and_keeps_its_header_on_one_l
     assert!(!page.overflows().await);
 
     // WebDriver cannot select a client certificate, so this draws the header with the operator's real permissions.
-    let rights = secured.olga.get("/v1/whoami").await.ok();
+    let permissions = secured.olga.get("/v1/whoami").await.ok();
     let header = format!(
         "Promise.all([import('/ui/js/state.js'), import('/ui/js/render.js')]).then(([{{ state }}, {{ render }}]) => {{
-            Object.assign(state, {{ key: null, rights: {rights} }});
+            Object.assign(state, {{ key: null, rights: {permissions} }});
             render();
             return document.querySelector('#caller').innerText;
         }})"

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use rustix::fs::{StatVfs, statvfs};
 
-use super::folder_guard::FolderGuard;
+use super::directory_guard::DirectoryGuard;
 use super::lane::Lane;
-use super::owner::{create_folder, give_to_owner_of};
+use super::owner::{create_directory, give_to_owner_of};
 use super::stats::DiskStats;
 use crate::runtime::env::{Disk, DiskDone, DiskLane, DiskOp};
 
@@ -20,23 +20,23 @@ const LOCK_FILE: &str = "lock";
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
-pub enum OpenFolderError {
+pub enum DataDirError {
     /// Another process has locked it.
     #[error("the data directory {} is in use by another process", .0.display())]
     InUse(PathBuf),
     /// It cannot be created, locked or synced.
-    #[error("the data directory {} cannot be opened: {source}{}", .folder.display(), remedy(.folder, .source))]
+    #[error("the data directory {} cannot be opened: {source}{}", .directory.display(), remedy(.directory, .source))]
     Io {
         /// The data directory asked for.
-        folder: PathBuf,
+        directory: PathBuf,
         /// The underlying error.
         source: io::Error,
     },
 }
 
 /// What to do about the two errors that a new disk causes under the packaged systemd unit.
-fn remedy(folder: &Path, error: &io::Error) -> String {
-    let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
+fn remedy(directory: &Path, error: &io::Error) -> String {
+    let absolute = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
     let path = absolute.display();
     let advice = match error.kind() {
         io::ErrorKind::ReadOnlyFilesystem => format!(
@@ -59,27 +59,27 @@ fn remedy(folder: &Path, error: &io::Error) -> String {
 /// Each lane is a thread. Queued appends to one file share a write and an fsync. A file belongs to one lane for life.
 ///
 /// A sync succeeds only if the path still leads to the synced file. Files that root creates get the data directory's owner.
-pub struct FolderDisk {
-    guard: Arc<FolderGuard>,
+pub struct DirectoryDisk {
+    guard: Arc<DirectoryGuard>,
     log: Lane,
     log_stats: Arc<DiskStats>,
     bulk: Lane,
     bulk_stats: Arc<DiskStats>,
 }
 
-impl FolderDisk {
+impl DirectoryDisk {
     /// Creates the data directory if there is none, locks it and starts its lanes.
     ///
     /// # Errors
-    /// [`OpenFolderError::InUse`] while another process, or another value of this type, has it.
-    pub fn open(folder: &Path) -> Result<Self, OpenFolderError> {
-        let failed = |source| OpenFolderError::Io { folder: folder.to_owned(), source };
-        create_durably(folder).map_err(failed)?;
-        let lock = lock(folder)?;
+    /// [`DataDirError::InUse`] while another process, or another value of this type, has it.
+    pub fn open(directory: &Path) -> Result<Self, DataDirError> {
+        let failed = |source| DataDirError::Io { directory: directory.to_owned(), source };
+        create_durably(directory).map_err(failed)?;
+        let lock = lock(directory)?;
         let log_stats = Arc::<DiskStats>::default();
         let bulk_stats = Arc::<DiskStats>::default();
-        let guard =
-            FolderGuard::new(folder, folder.join(LOCK_FILE), lock, log_stats.clone()).map_err(failed)?;
+        let guard = DirectoryGuard::new(directory, directory.join(LOCK_FILE), lock, log_stats.clone())
+            .map_err(failed)?;
         let guard = Arc::new(guard);
         Ok(Self {
             log: Lane::start("disk-log", guard.clone(), log_stats.clone()).map_err(failed)?,
@@ -91,7 +91,7 @@ impl FolderDisk {
     }
 
     /// The path of the data directory.
-    pub fn folder(&self) -> &Path {
+    pub fn directory(&self) -> &Path {
         self.guard.path()
     }
 
@@ -104,7 +104,7 @@ impl FolderDisk {
     }
 }
 
-impl Disk for FolderDisk {
+impl Disk for DirectoryDisk {
     fn submit(&self, lane: DiskLane, ops: Vec<DiskOp>, done: DiskDone) {
         match lane {
             DiskLane::Log => self.log.submit(ops, done),
@@ -121,7 +121,7 @@ impl Disk for FolderDisk {
 
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
-        for entry in fs::read_dir(self.folder())? {
+        for entry in fs::read_dir(self.directory())? {
             let entry = entry?;
             let Ok(name) = entry.file_name().into_string() else { continue };
             if name != LOCK_FILE && entry.file_type()?.is_file() {
@@ -133,11 +133,11 @@ impl Disk for FolderDisk {
     }
 
     fn len(&self, file: &str) -> io::Result<u64> {
-        Ok(fs::metadata(self.folder().join(file)).map_err(|error| self.guard.explain(error))?.len())
+        Ok(fs::metadata(self.directory().join(file)).map_err(|error| self.guard.explain(error))?.len())
     }
 
     fn read_at(&self, file: &str, offset: u64, len: usize) -> io::Result<Bytes> {
-        let open = File::open(self.folder().join(file)).map_err(|error| self.guard.explain(error))?;
+        let open = File::open(self.directory().join(file)).map_err(|error| self.guard.explain(error))?;
         let there = open.metadata()?.len().saturating_sub(offset);
         let len = usize::try_from(there).map_or(len, |there| there.min(len));
         let mut bytes = BytesMut::zeroed(len);
@@ -169,30 +169,30 @@ impl Disk for FolderDisk {
     }
 }
 
-impl FolderDisk {
+impl DirectoryDisk {
     fn file_system(&self) -> io::Result<StatVfs> {
-        Ok(statvfs(self.folder())?)
+        Ok(statvfs(self.directory())?)
     }
 }
 
 /// Creates the data directory so that it outlives a power cut.
-fn create_durably(folder: &Path) -> io::Result<()> {
-    create_folder(folder)?;
-    let above = fs::canonicalize(folder)?;
+fn create_durably(directory: &Path) -> io::Result<()> {
+    create_directory(directory)?;
+    let above = fs::canonicalize(directory)?;
     match above.parent() {
         Some(above) => File::open(above)?.sync_all(),
         None => Ok(()),
     }
 }
 
-fn lock(folder: &Path) -> Result<File, OpenFolderError> {
-    let failed = |source| OpenFolderError::Io { folder: folder.to_owned(), source };
-    let path = folder.join(LOCK_FILE);
+fn lock(directory: &Path) -> Result<File, DataDirError> {
+    let failed = |source| DataDirError::Io { directory: directory.to_owned(), source };
+    let path = directory.join(LOCK_FILE);
     let file = OpenOptions::new().write(true).create(true).truncate(false).open(path).map_err(failed)?;
-    give_to_owner_of(folder, &file).map_err(failed)?;
+    give_to_owner_of(directory, &file).map_err(failed)?;
     match file.try_lock() {
         Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(OpenFolderError::InUse(folder.to_owned())),
+        Err(TryLockError::WouldBlock) => Err(DataDirError::InUse(directory.to_owned())),
         Err(TryLockError::Error(source)) => Err(failed(source)),
     }
 }
