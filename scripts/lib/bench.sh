@@ -84,6 +84,16 @@ fetch_from_conda() {
   micromamba create --yes --quiet --prefix "$CACHE/$1" --channel conda-forge "$1" >&2
 }
 
+# The etcd binary to measure, and the version that it reports.
+ETCD='' ETCD_VERSION=''
+
+use_etcd() {
+  [[ -f $1 && -x $1 ]] || fail "$1 is not an executable file"
+  ETCD=$(realpath "$1")
+  ETCD_VERSION=$("$ETCD" --version | sed -n 's/^etcd Version: //p') || true
+  [[ -n $ETCD_VERSION ]] || fail "$1 is not an etcd server: its --version does not print 'etcd Version'"
+}
+
 # Each of the following three adds the generator's options for one peer to PROGRAMS.
 PROGRAMS=()
 
@@ -97,15 +107,18 @@ fetch_redis() {
 fetch_etcd() {
   local library=golang-etcd-server-dev source=benches/official-clients/etcd_load.go client
   client=$CACHE/etcd-load-$(cksum <"$source" | cut -d ' ' -f 1)
-  fetch_from_debian etcd-server
+  if [[ -z $ETCD ]]; then
+    fetch_from_debian etcd-server
+    use_etcd "$CACHE/etcd-server/usr/bin/etcd"
+  fi
   if [[ ! -x $client ]]; then
     fetch_from_debian "$library"
     fetch_from_conda go-nocgo go
     say "building the load generator on etcd's Go client"
     CGO_ENABLED=0 GO111MODULE=off GOPATH=$CACHE/$library/usr/share/gocode "$CACHE/go-nocgo/bin/go" build -o "$client" "$source"
   fi
-  VERSIONS+=("etcd=$(debian_version etcd-server etcd-server)" "clientv3=$(debian_version "$library" "$library")")
-  PROGRAMS+=(--etcd "$CACHE/etcd-server/usr/bin/etcd" --etcd-client "$client")
+  VERSIONS+=("etcd=$ETCD_VERSION" "clientv3=$(debian_version "$library" "$library")")
+  PROGRAMS+=(--etcd "$ETCD" --etcd-client "$client")
 }
 
 fetch_zookeeper() {
