@@ -1,6 +1,6 @@
 //! Single `GET` requests without retries: health checks and metrics.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use holdfast_api::Member;
@@ -61,7 +61,7 @@ impl Client {
     pub(crate) async fn is_ready(&self, at: usize, timeout: Duration) -> bool {
         let url = format!("{}/readyz", self.shared.endpoints.url(at));
         // Slow DNS must not make a waiter leave a node that it is already connected to.
-        get(&self.shared.transport, &url, None, Fallback::LastKnown, timeout)
+        get(&self.shared.transport, &url, None, Fallback::LastKnown { since: Instant::now() }, timeout)
             .await
             .is_ok_and(|(status, _)| status < 500)
     }

@@ -39,7 +39,7 @@ pub(crate) enum Failure {
     #[error("{0}")]
     Refused(Box<Refusal>),
     /// The node at a remembered address does not know the token or the caller, so it may belong to another cluster.
-    #[error("{0}")]
+    #[error("the last known address may now belong to another cluster, and DNS has not confirmed it: {0}")]
     MaybeForeign(Box<Refusal>),
 }
 

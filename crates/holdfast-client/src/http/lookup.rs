@@ -24,9 +24,23 @@ pub(super) type HostAddresses = Arc<[SocketAddr]>;
 #[derive(Default)]
 struct Host {
     in_flight: Option<Lookup>,
-    last_known: Option<HostAddresses>,
-    /// When the most recent lookup finished, if it succeeded late.
-    late_result_at: Option<Instant>,
+    last_known: Option<LookupResult>,
+    /// Whether the most recent lookup succeeded late.
+    was_late: bool,
+}
+
+/// The result of a successful lookup.
+#[derive(Clone)]
+pub(super) struct LookupResult {
+    pub(super) addresses: HostAddresses,
+    arrived: Instant,
+}
+
+impl LookupResult {
+    /// Whether the result has just arrived, and not before `not_before`.
+    pub(super) fn is_fresh(&self, not_before: Option<Instant>) -> bool {
+        Some(self.arrived) >= not_before && self.arrived.elapsed() < LATE_RESULT_LIFETIME
+    }
 }
 
 /// A running or finished lookup. Dropping it does not stop the lookup.
@@ -63,15 +77,13 @@ impl Lookup {
 }
 
 /// The result of the last successful lookup, however old it is.
-pub(super) fn last_known(name: &str) -> Option<HostAddresses> {
+pub(super) fn last_known(name: &str) -> Option<LookupResult> {
     hosts().get(name)?.last_known.clone()
 }
 
-/// The result of the most recent lookup and the time of its arrival, if that lookup was late and has just finished.
-pub(super) fn late_result(name: &str) -> Option<(HostAddresses, Instant)> {
-    let hosts = hosts();
-    let host = hosts.get(name)?;
-    host.last_known.clone().zip(host.late_result_at.filter(|at| at.elapsed() < LATE_RESULT_LIFETIME))
+/// The result of the most recent lookup, if that lookup succeeded late.
+pub(super) fn late_result(name: &str) -> Option<LookupResult> {
+    hosts().get(name).filter(|host| host.was_late)?.last_known.clone()
 }
 
 fn resolve(name: &str, started: Instant) -> Result<HostAddresses, String> {
@@ -79,9 +91,9 @@ fn resolve(name: &str, started: Instant) -> Result<HostAddresses, String> {
     let mut hosts = hosts();
     let host = hosts.get_mut(name).expect("no name is ever removed");
     host.in_flight = None;
-    host.late_result_at = (result.is_ok() && started.elapsed() >= LOOKUP_PATIENCE).then(Instant::now);
+    host.was_late = result.is_ok() && started.elapsed() >= LOOKUP_PATIENCE;
     if let Ok(addresses) = &result {
-        host.last_known = Some(addresses.clone());
+        host.last_known = Some(LookupResult { addresses: addresses.clone(), arrived: Instant::now() });
     }
     result.map_err(|error| error.to_string())
 }

@@ -161,15 +161,10 @@ impl<'a> Retries<'a> {
                 self.transport.reset(self.endpoints.host(at), self.purpose, self.since);
                 self.since = Instant::now();
             }
-            Failure::MaybeForeign(refusal) => {
+            Failure::MaybeForeign(_) => {
                 // Later requests would trust this connection, because only the request that opened it knows its route.
                 self.transport.reset(self.endpoints.host(at), self.purpose, Instant::now());
-                let mut others = self.failures.iter().filter(|(other, _)| *other != at);
-                if self.endpoints.len() == 1
-                    || others.any(|(_, last)| matches!(last, Failure::MaybeForeign(_)))
-                {
-                    return Err(CallError::Refused(refusal.clone()));
-                }
+                self.since = Instant::now();
             }
             // The wait for the lookup was pause enough.
             Failure::SlowLookup => pause = Duration::ZERO,

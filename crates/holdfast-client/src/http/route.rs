@@ -38,8 +38,9 @@ pub(crate) struct PendingLookup {
 /// What a request may use instead of a lookup that does not finish in time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Fallback {
-    /// The last known addresses, which are also used if the lookup fails.
-    LastKnown,
+    /// The last known addresses, which are also used if the lookup fails. They count as fresh if DNS has just returned
+    /// them, during the call that began at `since`.
+    LastKnown { since: Instant },
     /// The late result of the previous lookup, unless it arrived before this time.
     LateResult { not_before: Option<Instant> },
 }
@@ -49,17 +50,22 @@ impl Fallback {
     /// whereas any cluster would grant an acquire.
     pub(crate) fn of_call(purpose: Purpose) -> Self {
         match purpose {
-            Purpose::Renewal | Purpose::Release => Self::LastKnown,
+            Purpose::Renewal | Purpose::Release => Self::LastKnown { since: Instant::now() },
             Purpose::Probe | Purpose::Other => Self::LateResult { not_before: Some(Instant::now()) },
         }
     }
 
     fn route(self, host: &str) -> Option<Route> {
         match self {
-            Self::LastKnown => lookup::last_known(host).map(Route::Remembered),
+            Self::LastKnown { since } => {
+                lookup::last_known(host).map(|known| match known.is_fresh(Some(since)) {
+                    true => Route::Fresh(known.addresses),
+                    false => Route::Remembered(known.addresses),
+                })
+            }
             Self::LateResult { not_before } => {
-                let (addresses, arrived) = lookup::late_result(host)?;
-                (Some(arrived) >= not_before).then_some(Route::Fresh(addresses))
+                let late = lookup::late_result(host)?;
+                late.is_fresh(not_before).then_some(Route::Fresh(late.addresses))
             }
         }
     }
@@ -91,7 +97,7 @@ impl Route {
         let interval = waited.clamp(POOL_CHECK_MIN, POOL_CHECK_MAX).min(patience.saturating_sub(waited));
         match (pending.lookup.result_within(interval).await, fallback.route(host)) {
             (Some(Ok(addresses)), _) => Ok(Self::Fresh(addresses)),
-            (Some(Err(_)), Some(route @ Self::Remembered(_))) => Ok(route),
+            (Some(Err(_)), Some(route)) if matches!(fallback, Fallback::LastKnown { .. }) => Ok(route),
             (Some(Err(why)), _) => Err(Failure::NotConnected(format!("cannot resolve the host name: {why}"))),
             (None, Some(route)) if pending.lookup.started.elapsed() >= patience / 2 => Ok(route),
             (None, _) if pending.waiting_since.elapsed() >= patience => Err(Failure::SlowLookup),

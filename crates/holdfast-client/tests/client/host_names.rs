@@ -173,10 +173,40 @@ async fn another_cluster_at_a_remembered_address_does_not_end_a_hold() {
     drop(first);
     guard.release().await.unwrap();
     assert!(!foreign.all().is_empty() && !third.seen("release").is_empty());
+}
 
-    third.now(|_| problem(409, "not_holder"));
-    let error = client(3).renew("db", guard.token(), None).await.unwrap_err();
-    assert!(matches!(error, CallError::Refused(_)), "two nodes agree: {error}");
+#[tokio::test]
+async fn a_renewal_gets_past_several_foreign_addresses_without_dns() {
+    let test = "a_renewal_gets_past_several_foreign_addresses_without_dns";
+    let Some(dns) = isolate(test, LONG_TIMEOUT_S) else { return };
+    let _nodes = [foreign_node(1).await, foreign_node(2).await, node(&dns, 3, 30_000).await];
+    dns.set(&name(1), &[ip(1)]);
+    dns.set(&name(2), &[ip(2)]);
+    dns.set(&name(4), &[ip(1), ip(2), ip(3)]);
+    client(4).acquire("db", &Acquire::default()).await.unwrap();
+    until_resolved(&dns, 4).await;
+    dns.set_health(Health::Failing);
+    client(3).renew("db", &fresh_token(), None).await.unwrap();
+    let one_name = Client::builder().endpoints([format!("n4.test:{PORT}")]).build().unwrap();
+    one_name.renew("db", &fresh_token(), None).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_rejection_at_a_remembered_address_counts_once_slow_dns_confirms_the_address() {
+    let test = "a_rejection_at_a_remembered_address_counts_once_slow_dns_confirms_the_address";
+    let Some(dns) = isolate(test, 1) else { return };
+    let _nodes = [foreign_node(1).await, node(&dns, 2, 30_000).await];
+    dns.set(&name(1), &[ip(1)]);
+    let client =
+        || Client::builder().endpoints([format!("n1.test:{PORT}")]).timeout(PATIENCE).build().unwrap();
+    client().acquire("db", &Acquire::default()).await.unwrap();
+    dns.set_health(Health::Slow);
+    let error = client().renew("db", &fresh_token(), None).await.unwrap_err();
+    assert!(matches!(error, CallError::Refused(_)), "{error}");
+
+    until_resolved(&dns, 1).await;
+    dns.set(&name(1), &[ip(2)]);
+    client().renew("db", &fresh_token(), None).await.unwrap();
 }
 
 #[tokio::test]
