@@ -241,11 +241,11 @@ impl<R: Runtime> Driver<R> {
     async fn wait_for_leader(&mut self, why: &'static str) {
         self.wants_tick = false;
         let now = R::Instant::now();
-        // Commands that were already retrying get the full timeout too, because the link may be about to return.
+        // Commands that were already retrying keep their own deadlines, because the link may be about to return.
         let marked = self.dispatcher.leadership.faults.unreachable_since();
         let must_fail = |pending: &Pending<R>| {
-            let since = marked.map_or(pending.since, |marked| marked.max(pending.since));
-            pending.is_forwarded() || since + NO_LEADER_TIMEOUT <= now
+            let was_retrying = marked.is_some_and(|marked| pending.since < marked);
+            pending.is_forwarded() || (!was_retrying && pending.since + NO_LEADER_TIMEOUT <= now)
         };
         self.fail_where(must_fail, why);
         if !self.backlog.is_empty() {

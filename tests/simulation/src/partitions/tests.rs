@@ -1,9 +1,10 @@
 //! Tests of specific partitions. `scripts/simulate --profile partitions` covers the others.
 
-use holdfast_replica::requests::{HealthStatus, Role};
+use holdfast_replica::requests::{Attempt, HealthStatus, Role};
 
 use super::partition::Breakage::{self, BlocksPort, DropsData};
 use super::*;
+use crate::history::name;
 use crate::plan::Profile;
 use crate::scenario::NO_SNAPSHOTS;
 
@@ -136,17 +137,22 @@ fn a_follower_is_ready_again_as_soon_as_its_flapping_link_is_back() {
 fn requests_that_are_retrying_survive_the_moment_when_the_leader_is_marked_as_unreachable() {
     let mut cluster = start(3, 0);
     let follower = inject(&mut cluster, None, &[(2, 1, BlocksPort)]) % 3 + 1;
-    cluster.world.run_ms(2_500);
-    let replica = cluster.world.replica(follower).unwrap();
-    let is_granted = Shared::<bool>::default();
-    let result = is_granted.clone();
-    executor::spawn_on(follower, async move {
-        *result.lock().unwrap() = replica.acquire(attempt_of(1, 1_000, 0)).await.is_ok();
-    });
-    while cluster.world.replica(follower).unwrap().status().not_ready.is_none() {
-        cluster.world.run_ms(100);
+    // The last of these requests starts just before the mark.
+    let mut is_granted = Shared::<bool>::default();
+    for number in 1.. {
+        let replica = cluster.world.replica(follower).unwrap();
+        if replica.status().not_ready.is_some() {
+            break;
+        }
+        is_granted = Shared::default();
+        let result = is_granted.clone();
+        executor::spawn_on(follower, async move {
+            let attempt = Attempt { lock: name(number.into()), ..attempt_of(number, 1_000, 0) };
+            *result.lock().unwrap() = replica.acquire(attempt).await.is_ok();
+        });
+        cluster.world.run_ms(300);
     }
-    cluster.world.run_ms(700);
+    cluster.world.run_ms(2_500);
     cluster.world.network.with(|links| links.no_new_connections.clear());
     cluster.world.run_ms(1_500);
     assert!(*is_granted.lock().unwrap());
