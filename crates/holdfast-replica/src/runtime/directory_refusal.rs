@@ -12,7 +12,7 @@ pub(crate) enum DirectoryRefusal {
     #[error(
         "{0}. Keep this data directory for now. First find and stop any copies of the nodes, such as booted disk snapshots. \
          If no working node has the data, run `holdfast recover` on the newest directory. Only when the cluster works without this one, \
-         delete it and replace the node. See docs/operate/backup.md#recover-from-a-refused-data-directory"
+         empty it and replace the node. See docs/operate/backup.md#recover-from-a-refused-data-directory"
     )]
     ByMember(String),
     /// The leader is missing entries that this node has committed. The node keeps running, only to report that.
@@ -52,10 +52,10 @@ mod tests {
     }
 
     #[test]
-    fn the_advice_of_an_older_version_is_replaced_and_deleting_comes_last() {
+    fn the_advice_of_an_older_version_is_replaced_and_emptying_comes_last() {
         let old = "node 1's data directory is an older copy. Stop the node that has this one, and delete the data directory";
         let message = DirectoryRefusal::parse(old).to_string();
-        let steps = ["older copy", "stop any copies", "holdfast recover", "delete"];
+        let steps = ["older copy", "stop any copies", "holdfast recover", "empty it"];
         assert!(steps.map(|step| message.find(step).unwrap()).is_sorted(), "{message}");
     }
 }

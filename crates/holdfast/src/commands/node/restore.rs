@@ -80,7 +80,7 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
     output::line(&restored_text(&node.data_dir, &members, &restored))?;
     note(if members.len() == 1 {
         "this is a single-node cluster. Repeating this command on other machines creates separate clusters that grant the \
-         same locks. For one cluster of several nodes, delete the new data directory and restore on each node with \
+         same locks. For one cluster of several nodes, empty the new data directory and restore on each node with \
          --initial-cluster, or with a --config file that sets initial_cluster"
     } else {
         "restore the same backup with the same member list on each of these members, then start them"
