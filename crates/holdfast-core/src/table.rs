@@ -88,6 +88,9 @@ pub(crate) struct Indexes {
     /// Free locks with waiters: all are absent, or the first needs other locks too.
     pub(crate) free_with_waiters: BTreeSet<LockName>,
     /// Locks with room whose first present waiter blocks the others. They are served again when a node becomes absent.
+    ///
+    /// An extra lock is harmless, but a missing one changes the order of grants. Reindex a lock whenever one of its
+    /// waiters becomes present.
     pub(crate) head_blocked: BTreeSet<LockName>,
     /// How many holds have a deadline of their own.
     pub(crate) deadlines: usize,

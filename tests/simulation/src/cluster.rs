@@ -294,6 +294,7 @@ impl World {
                     ClusterVersion::SECOND,
                     ClusterVersion::THIRD,
                     ClusterVersion::FOURTH,
+                    ClusterVersion::FIFTH,
                 ];
                 let newest = released[(at / MS) as usize % released.len()];
                 VersionRange { newest, ..VersionRange::SUPPORTED }

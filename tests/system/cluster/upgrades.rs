@@ -119,31 +119,14 @@ async fn a_rolling_upgrade_from_version_4_fails_no_call_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
-async fn a_rolling_upgrade_from_version_5_and_back_fails_no_call_under_load() {
-    rolling_upgrade_and_downgrade("holdfast-d42ca9a").await;
+async fn a_rolling_upgrade_from_version_5_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-d42ca9a", 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
-async fn a_rolling_upgrade_from_the_latest_release_and_back_fails_no_call_under_load() {
-    rolling_upgrade_and_downgrade("holdfast-2fc52f9").await;
-}
-
-/// The cluster version does not change, so every node can be downgraded.
-async fn rolling_upgrade_and_downgrade(program: &str) {
-    let released = released_program(program);
-    let cluster = Setup::nodes(3).make();
-    cluster.nodes().iter().for_each(|node| node.start_with(&released));
-    cluster.ready().await;
-    let load = Load::start(&cluster).await;
-    for program in [holdfast(), released] {
-        for node in cluster.nodes() {
-            restart(node, &program).await;
-        }
-        all_are_at(&cluster, 5).await;
-    }
-    load.stop().await;
-    cluster.equal_digests(&cluster.ids()).await;
+async fn a_rolling_upgrade_from_the_latest_release_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-2fc52f9", 5).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -194,7 +177,7 @@ async fn the_keys_of_version_3_work_at_every_step_of_an_upgrade() {
         restart(cluster.node(id), &holdfast()).await;
         cluster.ready().await;
     }
-    all_are_at(&cluster, 5).await;
+    all_are_at(&cluster, newest_version(&cluster, 1).await).await;
     let reads = ["GET job:1-1", "ZRANK sorted 3-3", "RENAME list moved", "LLEN moved"];
     assert_eq!(cluster.node(1).redis().await.pipeline(&reads).await, "[t, 8, OK, 9]");
     cluster.equal_digests(&cluster.ids()).await;
@@ -343,10 +326,10 @@ async fn rolling_upgrade(program: &str, from: u64) {
     assert!(old.terminate().await.success());
     old.start_with(&released);
     let why = format!("is of a cluster at version {to}, but this program");
-    exits_with(old, &[&why, "Start the program that this node ran before, or a newer one"]).await;
+    exits_with(old, &[&why, "that this node ran before, or a newer one"]).await;
     let joiner = cluster.joiner(4, &[1, 2], &[]);
     joiner.start_with(&released);
-    exits_with(&joiner, &["does not let this node in", &format!("the cluster is at version {to}")]).await;
+    exits_with(&joiner, &["does not reach node 4", &format!("the cluster is at version {to}")]).await;
 
     old.start_with(&next);
     old.ready(PATIENCE).await;

@@ -17,6 +17,7 @@ use crate::values::caller::QuotaKind;
 use crate::values::ids::AttemptKey;
 use crate::values::lock_list::{AttemptRef, Item, LockList};
 use crate::values::text::Metadata;
+use crate::values::version::ClusterVersion;
 
 impl LockTable {
     pub(crate) fn acquire_many(&mut self, attempt: &AcquireMany) -> Outcome {
@@ -175,6 +176,10 @@ impl LockTable {
             if self.many.has_timer_at(&place.key) {
                 self.indexes.timers.clear(former, ticket);
                 self.indexes.timers.set(until, ticket, &place.lock);
+            }
+            // The retry may have made the waiter present, and a replica that restores a snapshot would index it so.
+            if self.cluster.version >= ClusterVersion::SIXTH {
+                self.reindex(&place.lock);
             }
         }
         self.arrive(attempt.items.first().place.key, attempt.origin);

@@ -135,6 +135,10 @@ impl LockTable {
             // Before version 3, each node counted locally since its last snapshot, so the replicas may disagree.
             self.activity = Activity::after(self.counters.seq, self.now);
         }
+        if self.cluster.version < ClusterVersion::SIXTH && to >= ClusterVersion::SIXTH {
+            // Before version 6, a multi-lock retry updated only its first lock, so the replicas' indexes may disagree.
+            self.indexes.free_with_waiters.clone().iter().for_each(|name| self.reindex(name));
+        }
         self.cluster.version = self.cluster.version.max(to);
     }
 

@@ -25,6 +25,8 @@ impl ClusterVersion {
     pub const FOURTH: Self = Self(4);
     /// Adds records of a take-over from Redis and of how far back a node's history reaches.
     pub const FIFTH: Self = Self(5);
+    /// Grants locks in the same order on every replica after a multi-lock waiter has retried at another node.
+    pub const SIXTH: Self = Self(6);
 }
 
 impl Default for ClusterVersion {
@@ -50,7 +52,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// The versions that this binary supports.
-    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::FIFTH };
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SIXTH };
 
     /// Whether the range includes this version.
     pub fn contains(self, version: ClusterVersion) -> bool {

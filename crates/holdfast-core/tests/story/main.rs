@@ -11,6 +11,7 @@ mod event_log;
 mod events;
 mod fences;
 mod forced;
+mod grant_order;
 mod identity;
 mod key_client;
 mod key_quotas;

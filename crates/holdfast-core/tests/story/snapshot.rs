@@ -10,12 +10,12 @@ use crate::action::{
 };
 use crate::story::Story;
 
-fn pieces(table: &LockTable) -> Vec<Vec<u8>> {
+pub(crate) fn pieces(table: &LockTable) -> Vec<Vec<u8>> {
     let mut view = table.snapshot();
     std::iter::from_fn(|| view.next_piece()).collect()
 }
 
-fn read<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<LockTable, SnapshotError> {
+pub(crate) fn read<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Result<LockTable, SnapshotError> {
     read_as(VersionRange::SUPPORTED, pieces)
 }
 

@@ -75,7 +75,7 @@ fn actions() -> impl Strategy<Value = Action> {
             .prop_map(|(foreign, age, fences_above)| Action::SetPrefixes { foreign, age, fences_above }),
         6 => (0..1_000_usize, transactions()).prop_map(|(choice, import)| Action::Migrate { choice, import }),
         3 => (0..4_000_u64).prop_map(|unix_ms| Action::SetEpoch { unix_ms }),
-        2 => prop_oneof![Just(3), 0..6_u16].prop_map(|to| Action::RaiseVersion { to }),
+        2 => prop_oneof![Just(3), 0..7_u16].prop_map(|to| Action::RaiseVersion { to }),
     ]
 }
 
