@@ -109,8 +109,8 @@ def start_node(program: str, file: Path) -> Iterator[Node]:
         "--log-level=error",
     ]
     with (
-        tempfile.TemporaryDirectory() as folder,
-        subprocess.Popen([*callgrind, program, "serve", *options], cwd=folder) as process,
+        tempfile.TemporaryDirectory() as directory,
+        subprocess.Popen([*callgrind, program, "serve", *options], cwd=directory) as process,
     ):
         try:
             yield Node(process.pid, f"http://127.0.0.1:{http}", redis)

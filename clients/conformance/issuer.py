@@ -45,8 +45,8 @@ def sign(key: str, claims: dict[str, object]) -> str:
 def main() -> None:
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     url = f"http://127.0.0.1:{server.server_port}"
-    with tempfile.TemporaryDirectory() as folder:
-        key = f"{folder}/key"
+    with tempfile.TemporaryDirectory() as directory:
+        key = f"{directory}/key"
         openssl("genrsa", "-out", key, "2048")
         modulus = bytes.fromhex(openssl("rsa", "-in", key, "-noout", "-modulus").decode().partition("=")[2])
         claims = {"iss": url, "aud": "holdfast", "exp": int(time.time()) + 3600}

@@ -39,7 +39,7 @@ type attempt struct {
 	failing        bool
 }
 
-type granted = outcome[grantAnswer]
+type granted = outcome[grantResponse]
 
 // acquire returns an active lease. After an error, the attempt leaves no hold or waiter in the cluster.
 func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
@@ -57,7 +57,7 @@ func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
 	result := a.runWithinLimits(ctx)
 	l := newLease(values, c, s, a.token)
 	if result.err == nil {
-		if result.err = l.begin(ctx, result.answer, result.sent); result.err == nil {
+		if result.err = l.begin(ctx, result.response, result.sent); result.err == nil {
 			return l, nil
 		}
 	}
@@ -117,13 +117,13 @@ func (a *attempt) askWithToken(ctx context.Context) granted {
 		}
 		req, usable, deadline := a.spec.acquire(a.token, wait), a.spec.ownGrant(a.token), min(sent+wait+timeout, a.limit)
 		open, hangUp := context.WithCancel(ctx)
-		answered := make(chan granted, 1)
+		responded := make(chan granted, 1)
 		c.spawn(func() {
 			defer hangUp()
-			answer, err := try(open, c, index, req, deadline, usable)
-			answered <- granted{answer, sent, err}
+			response, err := try(open, c, index, req, deadline, usable)
+			responded <- granted{response, sent, err}
 		})
-		result := a.supervise(open, answered, index, sent, wait, hangUpOlder)
+		result := a.supervise(open, responded, index, sent, wait, hangUpOlder)
 		if open.Err() == nil {
 			hangUpOlder()
 			hangUpOlder = hangUp
@@ -141,7 +141,7 @@ func (a *attempt) askWithToken(ctx context.Context) granted {
 
 // supervise returns when the request finishes or must be replaced. The open context ends with the request.
 func (a *attempt) supervise(
-	open context.Context, answered <-chan granted, index int64, sent, wait time.Duration, hangUpOlder func(),
+	open context.Context, responded <-chan granted, index int64, sent, wait time.Duration, hangUpOlder func(),
 ) granted {
 	c, successorDue := a.client, forever
 	if wait > c.longPoll {
@@ -163,7 +163,7 @@ func (a *attempt) supervise(
 			return granted{err: errSuccessorDue}
 		}
 	}
-	return <-answered
+	return <-responded
 }
 
 func (a *attempt) afterFailure(ctx context.Context, r *retries, index int64, f *failure) error {

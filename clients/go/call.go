@@ -14,9 +14,9 @@ import (
 	"time"
 )
 
-const answerBytesMax = 256 << 20
+const responseBytesMax = 256 << 20
 
-var errNoAnswer = errors.New("no response in time")
+var errNoResponse = errors.New("no response in time")
 
 // A request is a POST if it has a body, and a GET otherwise. Every request of the API is safe to retry.
 type request struct {
@@ -76,9 +76,9 @@ func (m millis) duration() time.Duration {
 
 // An outcome is the result of a request, and when that request was sent.
 type outcome[T any] struct {
-	answer *T
-	sent   time.Duration
-	err    error
+	response *T
+	sent     time.Duration
+	err      error
 }
 
 // call retries a request until usable accepts a response, the cluster rejects it, or r times out. An unresponsive node
@@ -97,13 +97,13 @@ func call[T any](ctx context.Context, r *retries, req request, usable func(*T) b
 		index, sent := c.current.Load(), c.now()
 		turn, endTurn := context.WithCancelCause(open)
 		c.spawn(func() {
-			answer, err := try(open, c, index, req, min(sent+tryTimeoutMax, r.until), usable)
+			response, err := try(open, c, index, req, min(sent+tryTimeoutMax, r.until), usable)
 			if asFailure(err) != nil {
 				endTurn(err)
 				return
 			}
 			select {
-			case first <- outcome[T]{answer, sent, err}:
+			case first <- outcome[T]{response, sent, err}:
 				if open.Err() == nil {
 					c.current.Store(index)
 				}
@@ -112,7 +112,7 @@ func call[T any](ctx context.Context, r *retries, req request, usable func(*T) b
 			}
 		})
 		_ = c.now.sleep(turn, sent+r.patience())
-		endTurn(&failure{error: errNoAnswer})
+		endTurn(&failure{error: errNoResponse})
 		var err error
 		if f := asFailure(context.Cause(turn)); open.Err() == nil && f != nil {
 			err = r.after(open, index, f)
@@ -132,28 +132,28 @@ func call[T any](ctx context.Context, r *retries, req request, usable func(*T) b
 func try[T any](
 	ctx context.Context, c *Client, index int64, req request, deadline time.Duration, usable func(*T) bool,
 ) (*T, error) {
-	limited, cancel := c.now.limit(ctx, deadline, errNoAnswer)
+	limited, cancel := c.now.limit(ctx, deadline, errNoResponse)
 	defer cancel()
-	answer, wasGuess := new(T), func() bool { return false }
+	response, wasGuess := new(T), func() bool { return false }
 	if req.purpose != forOther {
 		limited, wasGuess = c.connections.resolver.watchGuesses(limited, c.nodes[index].host)
 	}
-	response, err := c.send(limited, index, req)
+	raw, err := c.send(limited, index, req)
 	if err == nil {
-		err = decode(response, answer)
+		err = decode(raw, response)
 	}
 	if wasGuess() {
 		err = doubt(err)
 	}
 	switch {
-	case err == nil && usable(answer):
-		return answer, nil
+	case err == nil && usable(response):
+		return response, nil
 	case err == nil:
 		return nil, &failure{error: errors.New("the response does not match the request")}
 	case ctx.Err() != nil:
 		return nil, contextError(ctx)
 	case limited.Err() != nil:
-		return nil, &failure{error: errNoAnswer}
+		return nil, &failure{error: errNoResponse}
 	}
 	return nil, err
 }
@@ -209,7 +209,7 @@ func writeJSON(to io.Writer, value any) error {
 // decode reads a successful response into the target, and turns any other into an error.
 func decode(response *http.Response, target any) error {
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, answerBytesMax))
+	body, err := io.ReadAll(io.LimitReader(response.Body, responseBytesMax))
 	if err != nil {
 		return &failure{error: err}
 	}

@@ -21,15 +21,15 @@ const uniqueSerialBytes = 16
 
 // certificates is the content of a certificate directory.
 type certificates struct {
-	folder   string
-	roots    *x509.CertPool // Nil for the system's CAs.
-	identity tls.Certificate
-	lists    []revocationList
+	directory string
+	roots     *x509.CertPool // Nil for the system's CAs.
+	identity  tls.Certificate
+	lists     []revocationList
 }
 
-func readCertificates(folder string) (*certificates, error) {
-	c := &certificates{folder: folder}
-	if folder == "" {
+func readCertificates(directory string) (*certificates, error) {
+	c := &certificates{directory: directory}
+	if directory == "" {
 		return c, nil
 	}
 	roots, err := readChain(c.path("ca.crt"))
@@ -51,7 +51,7 @@ func readCertificates(folder string) (*certificates, error) {
 	return c, err
 }
 
-func (c *certificates) path(file string) string { return filepath.Join(c.folder, file) }
+func (c *certificates) path(file string) string { return filepath.Join(c.directory, file) }
 
 func exists(file string) bool {
 	_, err := os.Stat(file)

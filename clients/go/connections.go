@@ -44,13 +44,13 @@ func newConnections(s *settings, nodes []*node) (*connections, error) {
 			return nil, invalid("the function passed to WithTransportWrapper must return a transport, not nil")
 		}
 	}
-	var folder string
+	var directory string
 	var certFiles, keyFiles []string
 	// The paths are absolute, because the program may change its directory.
 	if s.certs != "" {
-		folder, _ = filepath.Abs(s.certs)
+		directory, _ = filepath.Abs(s.certs)
 		for _, name := range []string{"ca.crt", "tls.crt", "tls.key", "revoked.crl"} {
-			certFiles = append(certFiles, filepath.Join(folder, name))
+			certFiles = append(certFiles, filepath.Join(directory, name))
 		}
 	}
 	loadKey := func() (string, error) { return parseAPIKey(s.apiKey, "the API key") }
@@ -59,7 +59,7 @@ func newConnections(s *settings, nodes []*node) (*connections, error) {
 		keyFiles, loadKey = []string{file}, func() (string, error) { return readAPIKey(file) }
 	}
 	c.pool = &reloading[*pool]{
-		files: certFiles, load: func() (*pool, error) { return newPool(folder, c.resolver) }, retire: (*pool).closeIdle,
+		files: certFiles, load: func() (*pool, error) { return newPool(directory, c.resolver) }, retire: (*pool).closeIdle,
 	}
 	c.apiKey = &reloading[string]{files: keyFiles, load: loadKey, retire: func(string) {}}
 	_, certsErr := c.pool.get()
@@ -70,8 +70,8 @@ func newConnections(s *settings, nodes []*node) (*connections, error) {
 	return c, nil
 }
 
-func newPool(folder string, r *resolver) (*pool, error) {
-	certs, err := readCertificates(folder)
+func newPool(directory string, r *resolver) (*pool, error) {
+	certs, err := readCertificates(directory)
 	if err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func (l *Leadership) send(ctx context.Context, action, field string, value any) 
 	ctx, leave := c.enter(ctx)
 	defer leave()
 	req := request{namedPath("elections", l.Name(), action), map[string]any{"token": l.lease.token, field: value}, forOther}
-	result := call(ctx, c.retries(), req, func(answer *Grant) bool { return answer.Fence == l.Fence() })
+	result := call(ctx, c.retries(), req, func(response *Grant) bool { return response.Fence == l.Fence() })
 	return c.tell(l.lease.loseIfRefused(result.err))
 }
 
@@ -102,11 +102,11 @@ func (c *Client) Leader(ctx context.Context, name string) (Leader, error) {
 		Name   string
 		Leader Leader
 	}
-	answer, err := read(ctx, c, namedPath("elections", name, ""), func(e *election) bool { return e.Name == name })
+	response, err := read(ctx, c, namedPath("elections", name, ""), func(e *election) bool { return e.Name == name })
 	if err != nil {
 		return Leader{}, err
 	}
-	return answer.Leader, nil
+	return response.Leader, nil
 }
 
 // Observe yields the current leader, and then each change of leader or value. It may skip a leader that was replaced

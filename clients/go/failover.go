@@ -66,7 +66,7 @@ func (r *retries) after(ctx context.Context, index int64, f *failure) error {
 	c := r.client
 	r.failures[index] = fmt.Errorf("%s: %w", c.nodes[index].url, f.error)
 	r.mayHaveHappened = r.mayHaveHappened || !f.noEffect
-	if errors.Is(f, errNoAnswer) {
+	if errors.Is(f, errNoResponse) {
 		r.timeout = min(2*r.timeout, tryTimeoutMax) // The cluster may be slow.
 	}
 	if f.retryAfter == 0 {

@@ -19,7 +19,7 @@ type lease struct {
 	client *Client
 	spec   *spec
 	token  string
-	grant  *grantAnswer // The first one. Nil if the attempt failed.
+	grant  *grantResponse // The first one. Nil if the attempt failed.
 	values context.Context
 	outer  *lease // The lease whose context this one was taken under.
 
@@ -64,7 +64,7 @@ func localDeadline(sent, span time.Duration) time.Duration {
 }
 
 // begin activates the lease and starts renewing it.
-func (l *lease) begin(ctx context.Context, grant *grantAnswer, sent time.Duration) error {
+func (l *lease) begin(ctx context.Context, grant *grantResponse, sent time.Duration) error {
 	c, session := l.client, l.spec.session
 	if l.grant = grant; l.spec.kind == manyLocks {
 		grant.Grant = grant.Grants[0]
@@ -119,7 +119,7 @@ func (l *lease) register() {
 }
 
 // extend recalculates the deadline after a successful request. A response after the deadline does not undo the loss.
-func (l *lease) extend(grant *grantAnswer, sent time.Duration) {
+func (l *lease) extend(grant *grantResponse, sent time.Duration) {
 	if l.err() != nil {
 		return
 	}

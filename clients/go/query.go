@@ -43,21 +43,21 @@ func (c *Client) List(ctx context.Context, prefix string) (locks []LockInfo, seq
 		Seq   *uint64
 	}
 	for query := (url.Values{"prefix": {prefix}, "limit": {"1000"}}); ; {
-		answer, err := read(ctx, c, "/v1/locks?"+query.Encode(), func(p *page) bool { return p.Seq != nil })
+		response, err := read(ctx, c, "/v1/locks?"+query.Encode(), func(p *page) bool { return p.Seq != nil })
 		if err != nil {
 			return nil, 0, err
 		}
 		if !query.Has("after") {
-			seq = *answer.Seq
+			seq = *response.Seq
 		}
-		for _, lock := range answer.Locks {
-			lock.Seq = *answer.Seq
+		for _, lock := range response.Locks {
+			lock.Seq = *response.Seq
 			locks = append(locks, lock)
 		}
-		if answer.Next == "" {
+		if response.Next == "" {
 			return locks, seq, nil
 		}
-		query.Set("after", answer.Next)
+		query.Set("after", response.Next)
 	}
 }
 
@@ -65,5 +65,5 @@ func read[T any](ctx context.Context, c *Client, path string, usable func(*T) bo
 	ctx, leave := c.enter(ctx)
 	defer leave()
 	result := call(ctx, c.retries(), request{path: path}, usable)
-	return result.answer, c.tell(result.err)
+	return result.response, c.tell(result.err)
 }

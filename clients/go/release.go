@@ -114,8 +114,8 @@ func (l *lease) free(req request, mode releaseMode) {
 }
 
 func (c *Client) sendRelease(req request) error {
-	type answer struct{ Released any } // The end of a session has a count here.
-	return call(c.background, c.retries(), req, func(a *answer) bool { return a.Released != nil && a.Released != false }).err
+	type response struct{ Released any } // The end of a session has a count here.
+	return call(c.background, c.retries(), req, func(a *response) bool { return a.Released != nil && a.Released != false }).err
 }
 
 func awaitBriefly(done <-chan struct{}) bool {

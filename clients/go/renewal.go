@@ -33,9 +33,9 @@ func (l *lease) renew(ctx context.Context, until time.Duration) error {
 		l.noteTrouble(result.err)
 		return l.loseIfRefused(result.err)
 	}
-	l.extend(result.answer, result.sent)
+	l.extend(result.response, result.sent)
 	for _, member := range l.currentMembers() {
-		if slices.ContainsFunc(result.answer.Forced, func(g Grant) bool { return g.Fence == member.grant.Fence }) {
+		if slices.ContainsFunc(result.response.Forced, func(g Grant) bool { return g.Fence == member.grant.Fence }) {
 			_ = member.lose(LostForced, nil)
 		}
 	}

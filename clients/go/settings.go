@@ -37,7 +37,7 @@ func WithEndpoints(urls ...string) ClientOption {
 
 // WithCerts sets the directory that contains ca.crt, and optionally tls.crt, tls.key and revoked.crl. The files are
 // reloaded when they change. The default is HOLDFAST_CERTS, or the system's CAs.
-func WithCerts(folder string) ClientOption { return func(s *settings) { s.certs = folder } }
+func WithCerts(directory string) ClientOption { return func(s *settings) { s.certs = directory } }
 
 // WithAPIKey sets the API key. The default is HOLDFAST_API_KEY.
 func WithAPIKey(key string) ClientOption { return func(s *settings) { s.apiKey = key } }

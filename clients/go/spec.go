@@ -158,8 +158,8 @@ func (s *spec) action(p purpose, token, sessionID string) request {
 	}
 }
 
-// grantAnswer is the response to an acquire or a renewal of any kind.
-type grantAnswer struct {
+// grantResponse is the response to an acquire or a renewal of any kind.
+type grantResponse struct {
 	Grant
 	Grants    []Grant `json:"grants"`
 	Token     string  `json:"token"`
@@ -171,20 +171,20 @@ type grantAnswer struct {
 
 // ownGrant returns a check that rejects grants for other tokens, such as a cached response to another client. The check
 // also sorts the grants of an accepted response to match the requested names.
-func (s *spec) ownGrant(token string) func(*grantAnswer) bool {
-	return func(answer *grantAnswer) bool {
-		found := append(answer.Grants, answer.Grant)
-		answer.Grants = nil
+func (s *spec) ownGrant(token string) func(*grantResponse) bool {
+	return func(response *grantResponse) bool {
+		found := append(response.Grants, response.Grant)
+		response.Grants = nil
 		for _, name := range s.names {
 			i := slices.IndexFunc(found, func(g Grant) bool { return g.Name == name && g.Fence > 0 })
 			if i < 0 {
 				return false
 			}
-			answer.Grants = append(answer.Grants, found[i])
+			response.Grants = append(response.Grants, found[i])
 		}
 		if asked, ok := s.fields["ttl_ms"].(millis); ok {
-			answer.TTL = min(answer.TTL, asked)
+			response.TTL = min(response.TTL, asked)
 		}
-		return answer.Token == token && answer.TTL >= inMillis(ttlMin) && (s.kind != session || answer.SessionID != "")
+		return response.Token == token && response.TTL >= inMillis(ttlMin) && (s.kind != session || response.SessionID != "")
 	}
 }

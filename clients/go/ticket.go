@@ -57,7 +57,7 @@ func (c *Client) Adopt(ctx context.Context, ticket string) (*Held, error) {
 	l := newLease(ctx, c, s, token)
 	result := call(calling, c.retries(), s.action(forRenewal, token, ""), s.ownGrant(token))
 	if err = l.loseIfRefused(result.err); err == nil {
-		err = l.begin(calling, result.answer, result.sent)
+		err = l.begin(calling, result.response, result.sent)
 	}
 	if err != nil {
 		_ = l.endWithoutRelease()

@@ -150,7 +150,7 @@ func (w *Watcher) open(ctx context.Context, node int64, timeout time.Duration) e
 		err = decode(response, new(any))
 	}
 	if ctx.Err() != nil {
-		return &failure{error: errNoAnswer, noEffect: true}
+		return &failure{error: errNoResponse, noEffect: true}
 	} else if err == nil {
 		return &failure{error: errors.New("the response is not an event stream"), noEffect: true}
 	}

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# For scripts/bench: builds and fetches the programs, makes the run's folder, and describes the machine.
-# Sourced, with the repository as the working folder.
+# For scripts/bench: builds and fetches the programs, makes the run's directory, and describes the machine.
+# Sourced, with the repository as the working directory.
 
 # shellcheck source=scripts/lib/debian.sh
 source scripts/lib/debian.sh
@@ -56,21 +56,21 @@ debian_13() {
 
 # Unpacks a PACKAGE of Debian 13 and its Java and Go libraries to CACHE/PACKAGE, unless it is there.
 fetch_from_debian() {
-  local package=$1 folder=$CACHE/$1 archive mirror
-  [[ ! -d $folder ]] || return 0
+  local package=$1 directory=$CACHE/$1 archive mirror
+  [[ ! -d $directory ]] || return 0
   say "fetching $package"
   mirror=$(debian_mirror)
-  mkdir -p "$folder.new" "$WORK"/apt/{lists,archives}/partial
+  mkdir -p "$directory.new" "$WORK"/apt/{lists,archives}/partial
   echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >"$WORK/apt/sources.list"
   debian_13 update
   debian_13 --yes --no-install-recommends --download-only install "$package" || fail "apt-get cannot fetch $package"
   for archive in "$WORK"/apt/archives/*.deb; do
     [[ $archive == */"$package"_* || $archive == *-java_* || $archive == */golang-*-dev_* ]] || continue
-    dpkg-deb --extract "$archive" "$folder.new"
-    dpkg-deb --show "$archive" >>"$folder.new/versions"
+    dpkg-deb --extract "$archive" "$directory.new"
+    dpkg-deb --show "$archive" >>"$directory.new/versions"
   done
   rm "$WORK"/apt/archives/*.deb
-  mv "$folder.new" "$folder"
+  mv "$directory.new" "$directory"
 }
 
 # Prints the upstream version of a PACKAGE that was downloaded with FETCHED: debian_version FETCHED PACKAGE

@@ -26,7 +26,7 @@ class FencedLock(Protocol):
     def fence(self) -> int: ...
 
     def release(self) -> bool:
-        """Returns false if the store's answer shows that the lock was lost."""
+        """Returns false if the store's response shows that the lock was lost."""
 
 
 class RedisPyLock(ExitStack):

@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # Makes the images of the Docker tests from Debian's packages, without a registry.
-# Sourced. Expects the function `say`, a scratch folder in WORK, and the repository as the current folder.
+# Sourced. Expects the function `say`, a scratch directory in WORK, and the repository as the current directory.
 
 # shellcheck source=scripts/lib/debian.sh
 source scripts/lib/debian.sh
@@ -23,7 +23,7 @@ as_root() {
   if ((EUID == 0)); then "$@"; else sudo "$@"; fi
 }
 
-# Sets ROOTFS to the tarball of the base image NAME. It is kept in the user's cache folder; delete it there to rebuild it.
+# Sets ROOTFS to the tarball of the base image NAME. It is kept in the user's cache directory; delete it there to rebuild it.
 debian_rootfs() {
   local name=$1 packages=${ROOTFS_PACKAGES[$1]} cache=${XDG_CACHE_HOME:-$HOME/.cache}/holdfast options=("${SLIM[@]}")
   [[ $name != service ]] || options=(--variant=minbase)
@@ -61,7 +61,7 @@ compiled_dependencies() {
   jq --raw-output --arg packages "$packages" '
     ($packages | split("\n")) as $packages
     | (.package_id // empty | capture("^registry.*#(?<name>.*)@").name | select(IN($packages[]))) as $name
-    | (.out_dir // .filenames[]) | sub("(?<folder>/build/[^/]+)/[^/]+$"; .folder)
+    | (.out_dir // .filenames[]) | sub("(?<directory>/build/[^/]+)/[^/]+$"; .directory)
     | ., (capture("^(?<profile>.*)/(build|deps)/.*-(?<hash>[0-9a-f]{16})") | "\(.profile)/.fingerprint/\($name)-\(.hash)")
   ' "$artifacts" | sort --unique
 }
@@ -76,7 +76,7 @@ import_builder_base() {
   debian_rootfs builder
   say "builder image: adding $(rustc --version) and the crates of Cargo.lock"
   cargo fetch --quiet --locked --target "$(rustc --print host-tuple)"
-  # Cargo's folders keep their paths, which its fingerprints contain.
+  # Cargo's directories keep their paths, which its fingerprints contain.
   as_root mkdir -p "$root$cargo_home/registry"
   as_root tar -C "$root" -xf "$ROOTFS"
   as_root cp -a "$sysroot/bin/cargo" "$sysroot/bin/rustc" "$root/usr/local/bin/"

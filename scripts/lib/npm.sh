@@ -1,6 +1,6 @@
 # shellcheck shell=bash
 # The tools from npm: TypeScript, and Biome, which lints all JavaScript of the repository.
-# Sourced, with the repository as the current folder.
+# Sourced, with the repository as the current directory.
 
 has_node_20() { node -e 'process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)'; }
 

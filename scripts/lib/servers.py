@@ -64,15 +64,15 @@ class Servers(ExitStack):
 
     def __init__(self) -> None:
         super().__init__()
-        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-redis-")))
+        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="holdfast-redis-")))
         self.nodes: dict[Address, subprocess.Popen[bytes]] = {}
         self.sentinels: list[Address] = []
 
     def spawn(self, name: str, *command: object) -> subprocess.Popen[bytes]:
         environment = {key: value for key, value in os.environ.items() if not key.startswith("HOLDFAST_")}
-        with (self.folder / f"{name}.log").open("w") as log:
+        with (self.directory / f"{name}.log").open("w") as log:
             process = subprocess.Popen(
-                list(map(str, command)), cwd=self.folder, env=environment, stdout=log, stderr=log
+                list(map(str, command)), cwd=self.directory, env=environment, stdout=log, stderr=log
             )
         self.callback(process.wait)
         self.callback(process.kill)
@@ -116,7 +116,7 @@ class SingleRedis(Servers):
     def start(self, program: str, *flags: object) -> None:
         host, port = self.address
         self.nodes[self.address] = self.spawn("redis", program, "--bind", host, "--port", port, "--save", "", *flags)
-        eventually("Redis", lambda: "Ready to accept" in (self.folder / "redis.log").read_text())
+        eventually("Redis", lambda: "Ready to accept" in (self.directory / "redis.log").read_text())
 
 
 class RedisWithReplica(Servers):
@@ -135,12 +135,12 @@ class RedisWithReplica(Servers):
         eventually("the Sentinel", lambda: any("ok" in it for it in sentinel.ask("SENTINEL", "replicas", MASTER)))
 
     def _server(self, program: str, address: Address, *lines: str) -> subprocess.Popen[bytes]:
-        folder = self.folder / str(address.port)
-        folder.mkdir()
-        common = f"bind {address.host}", f"port {address.port}", f'dir "{folder}"', "repl-diskless-sync-delay 0"
-        (folder / "redis.conf").write_text("\n".join([*common, *lines, ""]))
+        directory = self.directory / str(address.port)
+        directory.mkdir()
+        common = f"bind {address.host}", f"port {address.port}", f'dir "{directory}"', "repl-diskless-sync-delay 0"
+        (directory / "redis.conf").write_text("\n".join([*common, *lines, ""]))
         mode = ["--sentinel"] if lines[0].startswith("sentinel") else []
-        return self.spawn(folder.name, program, folder / "redis.conf", *mode)
+        return self.spawn(directory.name, program, directory / "redis.conf", *mode)
 
     def freeze_follower(self, leader: Address) -> Address:
         follower = super().freeze_follower(leader)

@@ -37,10 +37,10 @@ impl Client {
         Self::with_tls(url, probe_client_config())
     }
 
-    /// A client for `https://HOST:PORT` with a certificate folder.
+    /// A client for `https://HOST:PORT` with a certificate directory.
     ///
     /// # Panics
-    /// If the folder is not valid.
+    /// If the directory is not valid.
     pub fn with_certificates(url: impl Into<String>, directory: &Path) -> Self {
         Self::with_tls(
             url,

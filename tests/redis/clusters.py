@@ -3,7 +3,7 @@
 import shutil
 import signal
 
-from folders import HERE
+from paths import HERE
 from servers import MASTER, HoldfastCluster, RedisWithReplica, Servers, eventually, find_redis, free_addresses
 
 
@@ -66,7 +66,7 @@ class Holdfast(Machines, HoldfastCluster):
         eventually("HAProxy", lambda: self.balancer.ask("PING"))
 
     def haproxy(self, name, lines):
-        (self.folder / f"{name}.cfg").write_text(f"global\n maxconn 400\n nbthread 1\n{lines}")
+        (self.directory / f"{name}.cfg").write_text(f"global\n maxconn 400\n nbthread 1\n{lines}")
         return self.spawn(name, shutil.which("haproxy") or "/usr/sbin/haproxy", "-db", "-f", f"{name}.cfg")
 
     def shut_down(self, machine):
@@ -77,7 +77,7 @@ class Holdfast(Machines, HoldfastCluster):
         self.kill(machine)
         for process in self.processes[machine]:
             process.wait()
-        shutil.rmtree(self.folder / f"data-{machine.port}")
+        shutil.rmtree(self.directory / f"data-{machine.port}")
         self.start_node(machine)
         eventually("the empty node", lambda: machine.ask("ECHO", "up"))
 

@@ -10,7 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from clusters import Holdfast, Redis
-from moves import Move
+from migrations import Migration
 from servers import Address, RedisWithReplica, find_redis
 
 BINARY = os.environ.get("HOLDFAST_BINARY")
@@ -71,12 +71,12 @@ def machines():
 
 
 @pytest.fixture
-def move():
+def migration():
     """A migration setup, which the test must start itself."""
     if not BINARY:
         pytest.skip("Redis differs here")
-    with Move() as move:
-        yield move
+    with Migration() as migration:
+        yield migration
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from folders import HERE
+from paths import HERE
 
 
 @pytest.mark.holdfast_only
@@ -28,7 +28,7 @@ def test_the_demo_shows_two_holders_with_redis_and_one_with_holdfast(tmp_path):
 
 
 @pytest.mark.holdfast_only
-def test_the_demo_of_the_move_passes():
+def test_the_demo_of_the_migration_passes():
     command = [HERE / "../../scripts/demo", "move", "--binary", os.environ["HOLDFAST_BINARY"]]
     done = subprocess.run(command, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr

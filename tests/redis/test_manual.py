@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from folders import HERE
 from locks import Settings
+from paths import HERE
 from replays import DOTNET_RESP3
 from replays.connection import Connection
 from replays.strings import StackExchange
@@ -57,16 +57,16 @@ def test_the_script_of_the_invoice_job_draws_a_fence_only_with_the_lock(nodes, k
 
 
 def test_the_table_of_the_invoice_job_refuses_an_old_fence(keep):
-    # PostgreSQL does not run as root, and its user cannot enter pytest's folders.
-    folder, user = keep(tempfile.TemporaryDirectory()), "nobody" if os.geteuid() == 0 else os.geteuid()
-    shutil.chown(folder, user)
+    # PostgreSQL does not run as root, and its user cannot enter pytest's directories.
+    directory, user = keep(tempfile.TemporaryDirectory()), "nobody" if os.geteuid() == 0 else os.geteuid()
+    shutil.chown(directory, user)
     programs = max(Path("/usr/lib/postgresql").glob("*/bin/postgres")).parent
 
     def postgres(program, *arguments, statements=()):
         # With -j, an empty line after a semicolon ends a statement.
         text = "".join(re.sub(r"\n+", "\n", statement).strip().rstrip(";") + ";\n\n" for statement in statements)
         command = [programs / program, *arguments]
-        return subprocess.run(command, input=text, cwd=folder, user=user, capture_output=True, text=True, check=True)
+        return subprocess.run(command, input=text, cwd=directory, user=user, capture_output=True, text=True, check=True)
 
     insert = re.search(r'"(INSERT .*)"', block("csharp"))[1]
     writes = [insert.format(customer=customer, fence=fence) for customer, fence in [(1, 7), (1, 8), (2, 8), (3, 7)]]

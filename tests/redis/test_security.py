@@ -6,7 +6,7 @@ import pytest
 import redis
 
 from conftest import BINARY
-from folders import HERE
+from paths import HERE
 from servers import Servers, eventually, free_addresses
 
 pytestmark = pytest.mark.holdfast_only
@@ -30,26 +30,26 @@ def client_of_the_manual(address, certificates):
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_redis_py_locks_its_own_names_with_an_api_key_or_a_certificate(keep, protocol):
     servers = keep(Servers())
-    folder = servers.folder
+    directory = servers.directory
 
     def holdfast(line):
-        return subprocess.run([BINARY, *line.split()], cwd=folder, stdout=subprocess.PIPE, text=True)
+        return subprocess.run([BINARY, *line.split()], cwd=directory, stdout=subprocess.PIPE, text=True)
 
     http, peer, port = free_addresses(3)
     for subject in ("ca", f"node n1 --host {port.host}", "client billing", "operator olga"):
         holdfast(f"certs {subject}").check_returncode()
     key, key_hash = holdfast("access key billing").stdout.split()
-    (folder / "access.toml").write_text(POLICY.format(key_hash=key_hash))
+    (directory / "access.toml").write_text(POLICY.format(key_hash=key_hash))
     options = f"--node-id 1 --data-dir data --certs n1 --listen {http} --peer-listen {peer} --redis-listen {port}"
     servers.spawn("node", BINARY, "serve", *options.split())
     apply = f"access apply access.toml --certs olga --endpoints https://{http}"
     eventually("the policy", lambda: holdfast(apply).returncode == 0)
 
     def client(password=""):
-        return redis.from_url(f"rediss://:{password}@{port}?protocol={protocol}&ssl_ca_certs={folder}/ca.crt")
+        return redis.from_url(f"rediss://:{password}@{port}?protocol={protocol}&ssl_ca_certs={directory}/ca.crt")
 
     with_key = client(key)
-    with_certificate = client_of_the_manual(f"{port}?protocol={protocol}", folder / "billing")
+    with_certificate = client_of_the_manual(f"{port}?protocol={protocol}", directory / "billing")
     with with_key.lock("invoices/7", timeout=600, blocking=False):
         assert not with_certificate.lock("invoices/7").acquire(blocking=False)
     assert with_certificate.lock("invoices/7").acquire(blocking=False)

@@ -20,17 +20,17 @@ def test_locks_outlive_the_leader_and_their_clients_fail_over(machines, name, ke
     machines.leader()
 
     for library, holder, rival in pairs:
-        assert first_answer(library, rival.take) is False, library.name
+        assert first_reply(library, rival.take) is False, library.name
         if library.renewal == "by call":
-            assert first_answer(library, holder.extend) is True, library.name
-        first_answer(library, holder.release)
+            assert first_reply(library, holder.extend) is True, library.name
+        first_reply(library, holder.release)
         assert rival.take(), library.name
 
 
-def first_answer(library, call):
+def first_reply(library, call):
     """A call may fail while its client looks for the leader."""
-    [answer] = eventually(f"an answer for {library.name}", lambda: [call()])
-    return answer
+    [reply] = eventually(f"an answer for {library.name}", lambda: [call()])
+    return reply
 
 
 def test_springs_election_has_one_leader_across_a_failover_and_a_resignation(machines, name, keep):

@@ -7,14 +7,16 @@ import sys
 
 import pytest
 
-from folders import DEBIAN, HERE, INSTALLED
+from paths import DEBIAN, HERE, INSTALLED
 
 # How many tests of each unit must pass, so that a skip that is too wide is noticed.
 PASSES_MIN = {"type/string": 41, "expire": 47, "multi": 20, "pubsub": 17}
 
 
-def run(command, folder):
-    done = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=200)
+def run(command, directory):
+    done = subprocess.run(
+        command, cwd=directory, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=200
+    )
     print(done.stdout)
     assert done.returncode == 0
     return done.stdout

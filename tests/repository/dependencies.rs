@@ -169,7 +169,7 @@ fn no_mutex_of_the_service_can_be_poisoned() {
     files::none(&findings, "mutexes of the standard library: use parking_lot's");
 }
 
-/// The public methods in a folder of the service, each with its file and its text.
+/// The public methods in a directory of the service, each with its file and its text.
 fn public_methods(directory: &str) -> Vec<(String, String)> {
     let directory = Path::new("crates/holdfast-service/src").join(directory);
     let mut methods = Vec::new();

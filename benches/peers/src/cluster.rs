@@ -76,7 +76,7 @@ impl Cluster {
         self.data.path()
     }
 
-    /// The clients' certificate folder, if the system uses TLS.
+    /// The clients' certificate directory, if the system uses TLS.
     pub(crate) fn client_certs(&self) -> Option<PathBuf> {
         (self.system == System::HoldfastTls).then(|| self.data().join(launch::CLIENT))
     }

@@ -32,7 +32,7 @@ struct Runner<'a> {
     repeats_left: u32,
     failures: BTreeMap<Variant, u32>,
     /// ZooKeeper runs through all rounds, because the JVM needs a long warm-up. It is not paused in between: it would
-    /// elect a new leader afterwards. All other systems start with empty folders in each round.
+    /// elect a new leader afterwards. All other systems start with empty directories in each round.
     zookeeper: Option<Cluster>,
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes the directory of each case, serves its node on loopback, and prints the cases as one line of JSON.
 
-It removes the folders and exits when its standard input ends.
+It removes the directories and exits when its standard input ends.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
 
-from folders import Case, Cases
+from certificate_cases import Case, Cases
 from pki import Pki
 
 
@@ -33,12 +33,12 @@ def start(case: Case, directory: Path) -> dict[str, str | None]:
     # The path omits the case's name, which could otherwise match the expected error pattern.
     listener = socket.create_server(("127.0.0.1", 0))
     port = listener.getsockname()[1]
-    folder = directory / str(port)
-    folder.mkdir()
+    certs = directory / str(port)
+    certs.mkdir()
     for name, content in case.files.items():
-        (folder / name).write_bytes(content)
+        (certs / name).write_bytes(content)
     Thread(target=accept, args=(listener, node_context(case, directory / "node")), daemon=True).start()
-    return {"name": case.name, "certs": str(folder), "endpoint": f"https://127.0.0.1:{port}", "refusal": case.refusal}
+    return {"name": case.name, "certs": str(certs), "endpoint": f"https://127.0.0.1:{port}", "refusal": case.refusal}
 
 
 def node_context(case: Case, scratch: Path) -> ssl.SSLContext:

@@ -43,19 +43,19 @@ func (t transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if request.URL.Path == "/v1/events" {
 		return t.events(request), nil
 	}
-	answer, status := t.route(request, &body), http.StatusOK
-	if answer["code"] != nil {
-		answer, status = maps.Clone(answer), http.StatusConflict
-		answer["detail"] = "rejected by holdfasttest"
+	response, status := t.route(request, &body), http.StatusOK
+	if response["code"] != nil {
+		response, status = maps.Clone(response), http.StatusConflict
+		response["detail"] = "rejected by holdfasttest"
 	}
-	text, err := json.Marshal(answer)
+	text, err := json.Marshal(response)
 	if err := cmp.Or(err, request.Context().Err()); err != nil {
 		return nil, err
 	}
 	return &http.Response{StatusCode: status, Body: io.NopCloser(bytes.NewReader(text))}, nil
 }
 
-func (t transport) route(request *http.Request, body *attempt) (answer object) {
+func (t transport) route(request *http.Request, body *attempt) (response object) {
 	// The path is /v1/ACTION, or /v1/COLLECTION/NAME with an optional /ACTION.
 	parts, query := strings.Split(strings.TrimPrefix(request.URL.EscapedPath(), "/v1/"), "/"), request.URL.Query()
 	action, name := parts[0], ""
@@ -69,17 +69,17 @@ func (t transport) route(request *http.Request, body *attempt) (answer object) {
 	t.update(func() {
 		switch {
 		case request.Method == http.MethodGet:
-			answer = t.table.read(action, name, query.Get("prefix"))
+			response = t.table.read(action, name, query.Get("prefix"))
 		case parts[0] == "sessions":
-			answer = t.table.onSession(action, name, body)
+			response = t.table.onSession(action, name, body)
 		default:
-			answer = t.table.onHold(parts[len(parts)-1], body)
+			response = t.table.onHold(parts[len(parts)-1], body)
 		}
 	})
-	return answer
+	return response
 }
 
-func (t transport) acquire(ctx context.Context, name string, a *attempt) (answer object) {
+func (t transport) acquire(ctx context.Context, name string, a *attempt) (response object) {
 	if a.Name = name; a.Locks == nil {
 		a.Locks = []*claim{&a.claim}
 	}
@@ -108,19 +108,19 @@ func (t transport) acquire(ctx context.Context, name string, a *attempt) (answer
 			t.table.end(a, released)
 			a.refusal = t.table.busy(code, a)
 		}
-		answer = t.table.state(a)
+		response = t.table.state(a)
 	})
-	return answer
+	return response
 }
 
 func (t *table) busy(code string, a *attempt) object {
 	blocked := a.Locks[max(0, slices.IndexFunc(a.Locks, func(c *claim) bool { return !t.fits(c) }))].Name
 	info := t.info(blocked)
-	answer := object{"code": code, "name": blocked, "queue_length": info.QueueLength, "delay_ms": max(0, t.delays[blocked]-t.now)}
+	response := object{"code": code, "name": blocked, "queue_length": info.QueueLength, "delay_ms": max(0, t.delays[blocked]-t.now)}
 	if len(info.Holders) > 0 {
-		answer["holder"] = info.Holders[0]
+		response["holder"] = info.Holders[0]
 	}
-	return answer
+	return response
 }
 
 func (t *table) state(a *attempt) object {
@@ -131,15 +131,15 @@ func (t *table) state(a *attempt) object {
 	for _, c := range a.Locks {
 		grants = append(grants, c.Grant)
 	}
-	answer := object{"token": a.Token, "ttl_ms": a.TTL, "grants": grants}
-	answer["name"], answer["fence"], answer["slots"] = grants[0].Name, grants[0].Fence, grants[0].Slots
+	response := object{"token": a.Token, "ttl_ms": a.TTL, "grants": grants}
+	response["name"], response["fence"], response["slots"] = grants[0].Name, grants[0].Fence, grants[0].Slots
 	if s := t.session(a.Session); s != nil {
-		answer["ttl_ms"] = s.ttl
+		response["ttl_ms"] = s.ttl
 	}
 	if a.MaxHold > 0 {
-		answer["max_left_ms"] = a.grantedAt + a.MaxHold - t.now
+		response["max_left_ms"] = a.grantedAt + a.MaxHold - t.now
 	}
-	return answer
+	return response
 }
 
 func (t *table) onHold(action string, body *attempt) object {
@@ -147,14 +147,14 @@ func (t *table) onHold(action string, body *attempt) object {
 	if a == nil {
 		return object{"code": "not_holder"}
 	}
-	answer := t.state(a)
+	response := t.state(a)
 	if a.refusal != nil {
-		return answer
+		return response
 	}
 	switch action {
 	case "release":
 		t.release(a, body.Done)
-		answer["released"] = true
+		response["released"] = true
 	case "proclaim":
 		a.Metadata = body.Value
 		t.record(a, "changed")
@@ -166,7 +166,7 @@ func (t *table) onHold(action string, body *attempt) object {
 		t.end(a, handedOver)
 		t.grant(next[0])
 	}
-	return answer
+	return response
 }
 
 func (t *table) onSession(action, id string, body *attempt) object {

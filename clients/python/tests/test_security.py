@@ -115,8 +115,8 @@ def test_a_change_of_the_ca_after_a_revocation_locks_no_client_out(node):
     command("certs ca --ca new")
     shutil.copy("new/ca.crt", "trust")
     both = Path("new/ca.crt").read_text() + Path("ca.crt").read_text()
-    for folder in ("new", "n1", "billing"):
-        Path(folder, "ca.crt").write_text(both)
+    for directory in ("new", "n1", "billing"):
+        Path(directory, "ca.crt").write_text(both)
     shutil.copy("revoked.crl", "new")
     with holdfast.Client(node, certs="billing") as running:
         running.get("db")

@@ -11,7 +11,6 @@ import { lead, runUnder } from "./holds/work.js";
 import { HttpTransport } from "./http/transport.js";
 import type { Call } from "./http/wire.js";
 import { injected, REGISTRY } from "./internals.js";
-import type { Leader, LockEvent, LockInfo, LockList, ResetEvent } from "./model/answers.js";
 import { checkJob, checkKeys, checkName, DAY_MS, inRange } from "./model/arguments.js";
 import { AlreadyDoneError, LockBusyError } from "./model/errors.js";
 import type { Held, Leadership, Session } from "./model/held.js";
@@ -26,6 +25,7 @@ import type {
   SessionOptions,
   WatchOptions,
 } from "./model/options.js";
+import type { Leader, LockEvent, LockInfo, LockList, ResetEvent } from "./model/responses.js";
 import { systemClock } from "./time/clock.js";
 
 const OPTIONS = [

@@ -133,7 +133,7 @@ describe("the stand-in", () => {
     await assert.rejects(locks.once("daily", { everyMs: HOUR }, assert.fail)(), { name: "UnreachableError" });
   });
 
-  test("a release without an answer is logged, and withLock returns the result", async (t) => {
+  test("a release without a response is logged, and withLock returns the result", async (t) => {
     const locks = open(t);
     const work = () => {
       locks.reachable = false;

@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { PACKAGE, ROOT, run, startCluster, TARBALL, temporaryFolder } from "./support.js";
+import { PACKAGE, ROOT, run, startCluster, TARBALL, temporaryDirectory } from "./support.js";
 
 test("the packed package", async (t) => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const { endpoints, stop } = await startCluster({ size: 1 });
   t.after(stop);
-  const env = { ...process.env, HOLDFAST_ENDPOINTS: String(endpoints), npm_config_cache: temporaryFolder() };
+  const env = { ...process.env, HOLDFAST_ENDPOINTS: String(endpoints), npm_config_cache: temporaryDirectory() };
   const call = async (program, args) => {
     const failed = (error) => assert.fail(`${error.message}\n${error.stdout}`);
     return (await run(program, args, { cwd, env }).catch(failed)).stdout;

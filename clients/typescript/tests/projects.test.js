@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { BINARY, loopbackHost, PROJECTS, run, startCluster, TARBALL, temporaryFolder } from "./support.js";
+import { BINARY, loopbackHost, PROJECTS, run, startCluster, TARBALL, temporaryDirectory } from "./support.js";
 
 test("the packed package", async (t) => {
-  const [host, pki] = [loopbackHost(), temporaryFolder()];
+  const [host, pki] = [loopbackHost(), temporaryDirectory()];
   for (const args of [["ca"], ["node", "n1", "--host", host], ["operator", "olga"]])
     await run(BINARY, ["certs", ...args], { cwd: pki });
   const certs = join(pki, "olga");
@@ -23,7 +23,7 @@ test("the packed package", async (t) => {
   await t.test("passes arethetypeswrong", () => call("attw", ["--no-definitely-typed", TARBALL]));
   await t.test("compiles in a CommonJS project of NestJS", () => call("tsc", ["--project", "nest-jest", "--noEmit"]));
   await t.test("works in Jest", () =>
-    call("jest", ["--runInBand", `--cacheDirectory=${temporaryFolder()}`], join(PROJECTS, "nest-jest")),
+    call("jest", ["--runInBand", `--cacheDirectory=${temporaryDirectory()}`], join(PROJECTS, "nest-jest")),
   );
   await t.test("works in Vitest", () => call("vitest", ["run", "--dir=vitest", "--no-cache", "--testTimeout=120000"]));
   await t.test("keeps its certificates through a proxy's agent", async () => {
@@ -39,11 +39,17 @@ test("the packed package", async (t) => {
     ["esm", "handler.mjs"],
   ]) {
     await t.test(`runs in a minified ${format} bundle of a serverless function`, async () => {
-      const folder = temporaryFolder();
-      const options = ["--bundle", "--minify", "--platform=node", `--format=${format}`, `--outfile=${folder}/${file}`];
+      const directory = temporaryDirectory();
+      const options = [
+        "--bundle",
+        "--minify",
+        "--platform=node",
+        `--format=${format}`,
+        `--outfile=${directory}/${file}`,
+      ];
       await call("esbuild", ["handler.mjs", ...options]);
       const source = `import("./${file}").then((it) => it.handler({ order: 7 })).then(console.log)`;
-      assert.equal(await call("node", ["--eval", source], folder), "LockBusyError\n");
+      assert.equal(await call("node", ["--eval", source], directory), "LockBusyError\n");
     });
   }
 });

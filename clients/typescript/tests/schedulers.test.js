@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { eventually, PROJECTS, start, startCluster, temporaryFolder } from "./support.js";
+import { eventually, PROJECTS, start, startCluster, temporaryDirectory } from "./support.js";
 
 const SCHEDULERS = ["nest", "croner", "node-cron", "coordinator"];
 
 test("real schedulers", async (t) => {
   const { endpoints, roles, stop } = await startCluster();
-  const log = join(temporaryFolder(), "runs");
+  const log = join(temporaryDirectory(), "runs");
   writeFileSync(log, "");
   const env = { ...process.env, HOLDFAST_ENDPOINTS: String(endpoints) };
   const machines = [0, 1, 2].map(() => start(process.execPath, ["schedules.mjs", log], { cwd: PROJECTS, env }));

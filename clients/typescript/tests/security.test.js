@@ -3,7 +3,17 @@ import { copyFileSync, cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { AccessDeniedError, Client, UnreachableError } from "holdfast-client";
-import { BINARY, connect, loopbackHost, outlive, ROOT, run, start, startCluster, temporaryFolder } from "./support.js";
+import {
+  BINARY,
+  connect,
+  loopbackHost,
+  outlive,
+  ROOT,
+  run,
+  start,
+  startCluster,
+  temporaryDirectory,
+} from "./support.js";
 
 test("the shared certificate cases", async (t) => {
   const nodes = start("python3", ["-B", join(ROOT, "clients/conformance/certificates/serve.py")]);
@@ -22,7 +32,7 @@ test("the shared certificate cases", async (t) => {
 });
 
 test("a secured node", async (t) => {
-  const cwd = temporaryFolder();
+  const cwd = temporaryDirectory();
   const at = (...names) => join(cwd, ...names);
   const holdfast = async (line) => (await run(BINARY, line.split(" "), { cwd })).stdout;
   const host = loopbackHost();
@@ -44,7 +54,7 @@ test("a secured node", async (t) => {
   const [key, hash] = await newKey();
   await allow(hash);
 
-  await t.test("takes a certificate from the environment, and refuses what its rights lack", async (t) => {
+  await t.test("takes a certificate from the environment, and is denied what it has no permission for", async (t) => {
     Object.assign(process.env, { HOLDFAST_CERTS: at("billing"), HOLDFAST_ENDPOINTS: new URL(endpoints[0]).host });
     const locks = connect(t, {});
     delete process.env.HOLDFAST_CERTS;

@@ -27,16 +27,16 @@ export const unique = () => `test/${randomUUID()}`;
 for (const name of Object.keys(process.env)) if (name.startsWith("HOLDFAST_")) delete process.env[name];
 
 const children = new Set();
-const folders = [];
+const directories = [];
 process.on("exit", () => {
   for (const child of children) child.kill("SIGKILL");
-  for (const folder of folders) rmSync(folder, { recursive: true, force: true, maxRetries: 3 });
+  for (const directory of directories) rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
 });
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-export function temporaryFolder() {
-  folders.push(mkdtempSync(join(tmpdir(), "holdfast-typescript-")));
-  return folders.at(-1);
+export function temporaryDirectory() {
+  directories.push(mkdtempSync(join(tmpdir(), "holdfast-typescript-")));
+  return directories.at(-1);
 }
 
 /** Starts a process that ends with this one. `line()` is its next line of output, `status` its exit status. */
@@ -97,7 +97,7 @@ export async function startCluster({ size = 3, host = loopbackHost(), nodeCerts,
   const peers = addresses.splice(size);
   const list = peers.map((address, index) => `${index + 1}=${address}`).join();
   const nodes = addresses.map((address, index) => {
-    const args = ["serve", `--node-id=${index + 1}`, `--data-dir=${temporaryFolder()}`, `--listen=${address}`];
+    const args = ["serve", `--node-id=${index + 1}`, `--data-dir=${temporaryDirectory()}`, `--listen=${address}`];
     args.push(`--peer-listen=${peers[index]}`, `--initial-cluster=${list}`);
     const child = start(BINARY, nodeCerts ? [...args, `--certs=${nodeCerts}`] : args, { stdio: "ignore" });
     child.unref();

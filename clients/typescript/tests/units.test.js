@@ -9,7 +9,7 @@ import { FakeClient } from "holdfast-client/testing";
 import { parseMessages } from "../dist/calls/watch.js";
 import { Revocations } from "../dist/http/revocations.js";
 import { systemClock } from "../dist/time/clock.js";
-import { temporaryFolder } from "./support.js";
+import { temporaryDirectory } from "./support.js";
 
 function seededRandom(seed) {
   let state = seed;
@@ -91,7 +91,7 @@ test("a damaged revocation list is read, or refused by name", () => {
   const sequence = (...parts) => Buffer.concat([Buffer.of(0x30, Buffer.concat(parts).length), ...parts]);
   const [serial, issuer, time] = [Buffer.of(2, 1, 7), sequence(Buffer.of(5, 0)), Buffer.of(0x17, 0)];
   const list = sequence(sequence(sequence(), issuer, time, sequence(sequence(serial, time))));
-  const file = join(temporaryFolder(), "revoked.crl");
+  const file = join(temporaryDirectory(), "revoked.crl");
   writeFileSync(file, list);
   assert(new Revocations(file).has(sequence(sequence(serial, sequence(), issuer))));
   const random = seededRandom(2);

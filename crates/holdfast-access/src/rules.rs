@@ -45,7 +45,7 @@ pub enum RequiredPermission<'a> {
     Join,
 }
 
-/// The answer to a [`RequiredPermission`].
+/// The result of checking a [`RequiredPermission`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// The request is allowed.

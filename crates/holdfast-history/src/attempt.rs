@@ -159,7 +159,7 @@ fn sets_ttl_ms(call: &Operation, ttl_min_ms: u64) -> Option<u64> {
 pub(crate) fn own_fence(call: &Operation) -> Option<u64> {
     match call.outcome {
         Outcome::Ok(Success::Released { fence }) => fence,
-        _ => call.granted().map(|(fence, _)| fence).or(call.take_fence),
+        _ => call.granted().map(|(fence, _)| fence).or(call.redis_lock_fence),
     }
 }
 

@@ -19,10 +19,10 @@ mod nothing_lost;
 mod one_effect;
 mod one_holder;
 mod queue_order;
+mod redis_locks;
 mod slots;
 #[cfg(test)]
 pub(crate) mod story;
-mod takes;
 
 use crate::history::History;
 use crate::holds::{View, attempts_of_several};
@@ -49,7 +49,7 @@ pub fn check(history: &History) -> Verdict {
             violations.extend(queue_order::check(lock, history, clock));
             violations.extend(one_effect::check_times(lock, clock));
             if history.has_one_clock() {
-                violations.extend(takes::check(lock, clock));
+                violations.extend(redis_locks::check(lock, clock));
             }
         }
         violations.extend(fence_order::check(view));

@@ -48,7 +48,7 @@ pub(crate) fn outcome(operation: &Operation) -> String {
         Outcome::Ok(Success::Seen { holders, queue }) => seen(holders, queue.len()),
         Outcome::Ok(Success::Limited { limit }) => format!("the limit is {limit}"),
         Outcome::Ok(Success::Forced { fence }) => format!("ended, fence {fence}"),
-        Outcome::Ok(Success::Done) => match operation.take_fence {
+        Outcome::Ok(Success::Done) => match operation.redis_lock_fence {
             Some(fence) => format!("done; others saw fence {fence}"),
             None => "done".into(),
         },

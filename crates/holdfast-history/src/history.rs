@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use crate::format::{Complete, Entry, Header, Invoke, Mark, VERSION};
 use crate::outcome::{Holder, Outcome, Success};
+use crate::redis_locks;
 use crate::request::Request;
-use crate::takes;
 
 /// One call of one client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -31,7 +31,7 @@ pub struct Operation {
     pub outcome: Outcome,
     /// For a Redis lock operation, the lock's fence, if another response reveals it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub take_fence: Option<u64>,
+    pub redis_lock_fence: Option<u64>,
 }
 
 fn null_for_never<S: serde::Serializer>(at: &u64, serializer: S) -> Result<S::Ok, S::Error> {
@@ -56,7 +56,7 @@ impl Operation {
     pub fn granted(&self) -> Option<(u64, u64)> {
         match self.outcome {
             Outcome::Ok(Success::Granted { fence, ttl_ms, .. }) => Some((fence, ttl_ms)),
-            _ => self.take_fence.zip(self.leased_ms()),
+            _ => self.redis_lock_fence.zip(self.leased_ms()),
         }
     }
 
@@ -81,7 +81,7 @@ impl Operation {
         match (&self.outcome, &self.request) {
             (Outcome::Ok(Success::Released { fence }), _) => *fence,
             (Outcome::Ok(Success::Forced { fence }), _) => Some(*fence),
-            (Outcome::Ok(Success::Done), Request::Delete { .. }) => self.take_fence,
+            (Outcome::Ok(Success::Done), Request::Delete { .. }) => self.redis_lock_fence,
             _ => None,
         }
     }
@@ -166,7 +166,7 @@ impl HistoryBuilder {
             return Err(format!("id: operation {id} was already invoked"));
         }
         let outcome = Outcome::Unknown { why: "no completion was recorded".into() };
-        let (invoked, completed, take_fence) = (at_ns, u64::MAX, None);
+        let (invoked, completed, redis_lock_fence) = (at_ns, u64::MAX, None);
         self.operations.push(Operation {
             id,
             process,
@@ -175,7 +175,7 @@ impl HistoryBuilder {
             invoked,
             completed,
             outcome,
-            take_fence,
+            redis_lock_fence,
         });
         Ok(())
     }
@@ -200,7 +200,7 @@ impl HistoryBuilder {
 
     pub(crate) fn finish(mut self, header: Header) -> History {
         self.operations.sort_by_key(|operation| operation.invoked);
-        takes::find_fences(&mut self.operations);
+        redis_locks::find_fences(&mut self.operations);
         self.conditions.sort_by_key(|(at, _)| *at);
         self.notes.sort_by_key(|note| note.at_ns);
         let Self { operations, conditions, notes, .. } = self;

@@ -19,12 +19,12 @@ pub(crate) struct PeerQuery<S, Q, A> {
     response: fn(&S, Q) -> A,
 }
 
-/// An argument or an answer.
+/// An argument or a response.
 pub(crate) trait Payload: Serialize + DeserializeOwned + 'static {}
 
 impl<T: Serialize + DeserializeOwned + 'static> Payload for T {}
 
-/// Why a member has given no answer.
+/// Why a member has given no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NoResponse {
     /// The member did not respond in time.
@@ -51,7 +51,7 @@ impl<S: Send + Sync + 'static, Q: Payload, A: Payload> PeerQuery<S, Q, A> {
         responses.map(|(node, response)| (node, decode(response)))
     }
 
-    /// This member's own answer.
+    /// This member's own response.
     pub(crate) fn respond(&self, part: &S, argument: Q) -> A {
         (self.response)(part, argument)
     }

@@ -63,7 +63,7 @@ pub(crate) struct RedisClients {
     pub(crate) sleepers: Arc<Sleepers>,
     /// Unset without a Redis port.
     pub(crate) list_connections: OnceLock<ListConnections>,
-    /// The last answer of each other member that has a Redis port.
+    /// The last reply of each other member that has a Redis port.
     reported: Mutex<BTreeMap<u64, (Instant, RedisWaiters)>>,
 }
 

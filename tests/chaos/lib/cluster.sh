@@ -153,8 +153,8 @@ start_node() {
   [[ ${REDIS:-} != yes ]] || options=(--redis-listen "$(address "$node"):6379")
   [[ -z ${CLOCK_SHIM:-} ]] || environment=(LD_PRELOAD="$CLOCK_SHIM" CHAOS_WALL_CLOCK="$WORK/clock-$node")
   [[ -z ${DISK_SHIM:-} ]] || environment=(LD_PRELOAD="$DISK_SHIM" CHAOS_DISK="$WORK/faults-$node"
-    CHAOS_DISK_FOLDER="$(folder "$node")")
-  exec_in "$node" prlimit --nofile="${DESCRIPTORS:-4096}" env "${environment[@]}" "$BINARY" serve --node-id "$node" --data-dir "$(folder "$node")/data" \
+    CHAOS_DISK_DIRECTORY="$(directory "$node")")
+  exec_in "$node" prlimit --nofile="${DESCRIPTORS:-4096}" env "${environment[@]}" "$BINARY" serve --node-id "$node" --data-dir "$(directory "$node")/data" \
     --listen "$(address "$node"):7101" --peer-listen "$(address "$node"):7201" --initial-cluster "$(members)" \
     --log-level 'info,openraft=error' "${options[@]}" </dev/null >>"$WORK/node-$node.log" 2>&1 &
   NODE_PID[$node]=$!

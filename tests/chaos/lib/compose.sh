@@ -20,7 +20,7 @@ docker_compose() {
 
 # Scenarios that need special links, clocks or disks run only in namespaces. So do those with a memory limit, because a
 # container's limit also counts the pages of the binary.
-is_for_containers() { ! grep -qE '^export (WIRE|CLOCKS|DISKS|FOLDERS|REDIS|DRIVERS|NODES)=|limit_memory' "tests/chaos/scenarios/$1"; }
+is_for_containers() { ! grep -qE '^export (WIRE|CLOCKS|DISKS|DIRECTORIES|REDIS|DRIVERS|NODES)=|limit_memory' "tests/chaos/scenarios/$1"; }
 
 make_image() {
   WORK=$1

@@ -5,11 +5,11 @@
 
 readonly DISK_MIB=96
 
-folder() { echo "$WORK/disk-$1"; }
+directory() { echo "$WORK/disk-$1"; }
 
 prepare_data_dir() {
   local at
-  at=$(folder "$1")
+  at=$(directory "$1")
   mkdir "$at"
   case ${DISKS:-plain} in
     plain) ;;
@@ -25,15 +25,15 @@ prepare_data_dir() {
 remove_data_dirs() {
   local node
   for node in $(nodes); do
-    mountpoint -q "$(folder "$node")" || continue
-    umount "$(folder "$node")" || umount --lazy "$(folder "$node")"
+    mountpoint -q "$(directory "$node")" || continue
+    umount "$(directory "$node")" || umount --lazy "$(directory "$node")"
   done
 }
 
 # --- For scenarios -------------------------------------------------------------------------------------------------
 
 # With DISKS=small: fills a node's disk until heal.
-fill_disk() { dd if=/dev/zero of="$(folder "$1")/filler" bs=64K status=none 2>/dev/null || true; }
+fill_disk() { dd if=/dev/zero of="$(directory "$1")/filler" bs=64K status=none 2>/dev/null || true; }
 
 # With DISKS=ext4: nodes lose power. What they had not synced is gone; heal starts them again.
 cut_power() {
@@ -42,13 +42,13 @@ cut_power() {
     # EXT4_IOC_SHUTDOWN with flag 2, which does not even flush the journal.
     python3 -c '
 import fcntl, os, struct, sys
-folder = os.open(sys.argv[1], os.O_RDONLY | os.O_DIRECTORY)
-fcntl.ioctl(folder, 0x8004587D, struct.pack("I", 2))' "$(folder "$node")"
+directory = os.open(sys.argv[1], os.O_RDONLY | os.O_DIRECTORY)
+fcntl.ioctl(directory, 0x8004587D, struct.pack("I", 2))' "$(directory "$node")"
   done
   kill_nodes "$@"
   for node in "$@"; do
-    umount "$(folder "$node")"
-    mount -o loop "$(folder "$node").img" "$(folder "$node")"
+    umount "$(directory "$node")"
+    mount -o loop "$(directory "$node").img" "$(directory "$node")"
   done
 }
 
@@ -67,7 +67,7 @@ set_disk_faults() { printf '%04d %d\n' "$2" "$3" 1<>"$WORK/faults-$1"; }
 heal_disks() {
   local node
   for node in $(nodes); do
-    rm -f "$(folder "$node")/filler"
+    rm -f "$(directory "$node")/filler"
     [[ -z ${DISK_SHIM:-} ]] || set_disk_faults "$node" 0 0
   done
 }

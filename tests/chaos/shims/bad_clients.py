@@ -8,7 +8,7 @@ usage: tests/chaos/shims/bad_clients.py [--from ADDRESS] HOST CLIENT_PORT PEER_P
 WHAT is any of:
   idle:N       N connections to the client port that say nothing; opened again when the node ends them
   full:N       the same with most of a request's head, which takes memory
-  aborting:N   N attempts at a lock, one after the other, that are reset before the answer
+  aborting:N   N attempts at a lock, one after the other, that are reset before the response
   garbage      the client port gets random bytes, halves of requests, heads that come byte by byte, greetings of TLS, and
                heads that are too large; the peer port random bytes, halves of greetings, and lengths that are too large
   silent:N     N connections to each port, the peer's with the beginning of a greeting, that say no more

@@ -1,6 +1,6 @@
 /* Preloaded into a node: its syncs take longer, or its file system takes no writes. CHAOS_DISK names a file with both, in
  * six bytes: so many milliseconds for each sync, and 1 for read-only ("0200 1") or 2 for syncs that hang.
- * CHAOS_DISK_FOLDER is the affected folder. gcc -O2 -shared -fPIC -o disk-faults.so disk-faults.c -ldl
+ * CHAOS_DISK_DIRECTORY is the affected directory. gcc -O2 -shared -fPIC -o disk-faults.so disk-faults.c -ldl
  *
  * Read-only is as after `mount -o remount,ro`: every new write fails with EROFS and changes nothing. The kernel itself
  * allows that only while no file is open for writing. */
@@ -24,12 +24,12 @@ static dev_t device;
 
 __attribute__((constructor)) static void map_control_file(void)
 {
-	const char *path = getenv("CHAOS_DISK"), *folder = getenv("CHAOS_DISK_FOLDER");
+	const char *path = getenv("CHAOS_DISK"), *directory = getenv("CHAOS_DISK_DIRECTORY");
 	int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
 	struct stat status;
 	void *mapped;
 
-	if (file < 0 || !folder || stat(folder, &status) != 0)
+	if (file < 0 || !directory || stat(directory, &status) != 0)
 		abort();
 	device = status.st_dev;
 	mapped = mmap(NULL, 6, PROT_READ, MAP_SHARED, file, 0);
@@ -44,7 +44,7 @@ static int is_read_only(void)
 	return control[5] == '1';
 }
 
-/* Whether a descriptor is a file of the folder's file system. */
+/* Whether a descriptor is a file of the directory's file system. */
 static int is_fd_read_only(int fd)
 {
 	struct stat status;
@@ -52,12 +52,12 @@ static int is_fd_read_only(int fd)
 	return is_read_only() && fd > 2 && fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && status.st_dev == device;
 }
 
-/* Whether a path, or what it would be in, is on the folder's file system. */
+/* Whether a path, or what it would be in, is on the directory's file system. */
 static int is_path_read_only(const char *path)
 {
-	const char *folder = getenv("CHAOS_DISK_FOLDER");
+	const char *directory = getenv("CHAOS_DISK_DIRECTORY");
 
-	return is_read_only() && folder && strncmp(path, folder, strlen(folder)) == 0;
+	return is_read_only() && directory && strncmp(path, directory, strlen(directory)) == 0;
 }
 
 static int refuse(void)

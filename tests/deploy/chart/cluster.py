@@ -24,10 +24,10 @@ CUSTOM = {"cert-manager.io": ["Issuer", "Certificate"], "monitoring.coreos.com":
 def environment():
     stack = contextlib.ExitStack()
     atexit.register(stack.close)
-    folder = stack.enter_context(tempfile.TemporaryDirectory())
-    plane = stack.enter_context(control_plane(Path(folder)))
+    directory = stack.enter_context(tempfile.TemporaryDirectory())
+    plane = stack.enter_context(control_plane(Path(directory)))
     plane.start_controllers("statefulset", "disruption", "serviceaccount", "job", "pvc-protection")
-    variables = {**plane.environment, **{f"HELM_{kind}_HOME": folder for kind in ["CACHE", "CONFIG", "DATA"]}}
+    variables = {**plane.environment, **{f"HELM_{kind}_HOME": directory for kind in ["CACHE", "CONFIG", "DATA"]}}
     definitions = "".join(json.dumps(definition(group, kind)) for group, kinds in CUSTOM.items() for kind in kinds)
     for args in [["create"], ["wait", "--for=condition=established", f"--timeout={PATIENCE_S}s"]]:
         subprocess.run(["kubectl", *args, "-f", "-"], input=definitions, text=True, env=variables, check=True, stdout=subprocess.DEVNULL)

@@ -1,4 +1,4 @@
-"""Runs the containers of pods as processes, with folders for their volumes and loopback for their addresses."""
+"""Runs the containers of pods as processes, with directories for their volumes and loopback for their addresses."""
 
 import base64
 import collections
@@ -18,22 +18,22 @@ HOLDFAST = os.environ["HOLDFAST_BINARY"]
 class KubeletTest(NamespaceTest):
     def setUp(self):
         super().setUp()
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.ports = collections.defaultdict(lambda: free_ports(1)[0])
         self.nodes = {}
-        (self.folder / "bin").mkdir()
-        (self.folder / "bin/holdfast").symlink_to(HOLDFAST)
-        self.variables = {**environment(), "PATH": f"{self.folder}/bin:{os.environ['PATH']}"}
+        (self.directory / "bin").mkdir()
+        (self.directory / "bin/holdfast").symlink_to(HOLDFAST)
+        self.variables = {**environment(), "PATH": f"{self.directory}/bin:{os.environ['PATH']}"}
 
     def try_here(self, *command, env=None):
         options = {"capture_output": True, "text": True, "timeout": PATIENCE_S}
-        return subprocess.run(command, cwd=self.folder, env=env or self.variables, **options)
+        return subprocess.run(command, cwd=self.directory, env=env or self.variables, **options)
 
     def run_here(self, *command, env=None):
         return self.output(self.try_here(*command, env=env))
 
     def spawn(self, *command, env=None, **options):
-        process = self.enterContext(subprocess.Popen(command, cwd=self.folder, env=env or self.variables, **options))
+        process = self.enterContext(subprocess.Popen(command, cwd=self.directory, env=env or self.variables, **options))
         self.addCleanup(process.kill)
         return process
 
@@ -110,8 +110,8 @@ class KubeletTest(NamespaceTest):
             files = self.get("configmap", volume["configMap"]["name"])["data"]
         elif volume["name"] == "data":
             owner = self.get("pvc", volume["persistentVolumeClaim"]["claimName"])
-        folder = self.folder / owner["metadata"]["uid"] / volume["name"]
-        folder.mkdir(parents=True, exist_ok=True)
+        directory = self.directory / owner["metadata"]["uid"] / volume["name"]
+        directory.mkdir(parents=True, exist_ok=True)
         for name, text in files.items():
-            (folder / name).write_text(self.on_loopback(text))
-        return folder
+            (directory / name).write_text(self.on_loopback(text))
+        return directory

@@ -19,7 +19,7 @@ class Backup(KubeletTest):
     def start_s3(self):
         """Returns rclone's settings for the server."""
         identity = {"name": "test", "credentials": [{"accessKey": "test", "secretKey": "test"}], "actions": ["Admin"]}
-        (self.folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
+        (self.directory / "s3.json").write_text(json.dumps({"identities": [identity]}))
         names = [f"{part}.{port}" for part in ["master", "volume", "filer", "s3"] for port in ["port", "port.grpc"]]
         ports = dict(zip(names, free_ports(len(names)), strict=True))
         self.spawn(
@@ -42,11 +42,11 @@ class Backup(KubeletTest):
     def test_a_cluster_is_restored_from_s3(self):
         settings = self.start_s3()
         self.kubectl("create", "secret", "generic", "s3", *(f"--from-literal={key}={it}" for key, it in settings.items()))
-        rclone = {**settings, "PATH": self.variables["PATH"], "HOME": self.folder}
+        rclone = {**settings, "PATH": self.variables["PATH"], "HOME": self.directory}
         page = (ROOT / "docs/operate/kubernetes.md").read_text()
-        (self.folder / "values.yaml").write_text(page.split("## Backups")[1].split("```")[1].removeprefix("yaml"))
+        (self.directory / "values.yaml").write_text(page.split("## Backups")[1].split("```")[1].removeprefix("yaml"))
         self.make_certs()
-        self.helm("replicas=1", "--values", self.folder / "values.yaml")
+        self.helm("replicas=1", "--values", self.directory / "values.yaml")
         self.start_nodes(1)
         fence = self.as_operator("acquire", "db", "--ttl=1h")["fence"]
         eventually("S3 serves", lambda: self.try_here("rclone", "copy", "values.yaml", ":s3:probe", env=rclone).returncode == 0)
@@ -82,7 +82,7 @@ class Backup(KubeletTest):
         pod = self.pending_pod("piped")
         command, _ = self.local_process(pod, pod["spec"]["containers"][0])
         (self.mount(pod, {"name": "scratch"}) / "backup").write_text("locks")
-        tools = self.folder / "bin"
+        tools = self.directory / "bin"
         for tool in ["cat", "date", "bash"]:
             (tools / tool).symlink_to(shutil.which(tool))
         (tools / "sh").write_text(SH_WITHOUT_PIPEFAIL)

@@ -11,14 +11,14 @@ MANAGER = "tls.certManager.enabled=true"
 
 
 class Certificates(KubeletTest):
-    def assert_make_certs_refuses(self, folder, text):
-        done = self.try_here(MAKE_CERTS, self.namespace, folder)
+    def assert_make_certs_refuses(self, directory, text):
+        done = self.try_here(MAKE_CERTS, self.namespace, directory)
         self.assertEqual((done.returncode, done.stdout), (1, ""))
         self.assertIn(text, done.stderr)
 
-    def secrets_without_context(self, folder):
-        variables = {"PATH": self.variables["PATH"], "KUBECONFIG": self.folder / "no-kubeconfig"}
-        return self.run_here(MAKE_CERTS, self.namespace, folder, env=variables)
+    def secrets_without_context(self, directory):
+        variables = {"PATH": self.variables["PATH"], "KUBECONFIG": self.directory / "no-kubeconfig"}
+        return self.run_here(MAKE_CERTS, self.namespace, directory, env=variables)
 
     def assert_cannot_be_applied(self, secrets):
         before = self.get("secrets")["items"]
@@ -26,7 +26,7 @@ class Certificates(KubeletTest):
             self.assertIn("field is immutable", self.call("kubectl", *verb, "--filename=-", stdin=secrets).stderr)
         self.assertEqual(self.get("secrets")["items"], before)
 
-    def assert_only_its_folder_renews_without_context(self):
+    def assert_only_its_directory_renews_without_context(self):
         self.kubectl("apply", "--filename=-", stdin=self.secrets_without_context("ca"))
         # The second run finds the CA that the first has made.
         for _ in range(2):
@@ -38,17 +38,17 @@ class Certificates(KubeletTest):
 
     def test_output_that_is_applied_later_replaces_no_ca(self):
         saved = self.run_here(MAKE_CERTS, self.namespace, "early")
-        self.assert_only_its_folder_renews_without_context()
+        self.assert_only_its_directory_renews_without_context()
         self.assert_cannot_be_applied(saved)
 
     def test_secrets_that_were_made_with_a_context_refuse_a_ca_that_is_made_offline(self):
         self.make_certs()
-        self.assert_only_its_folder_renews_without_context()
+        self.assert_only_its_directory_renews_without_context()
         self.assertEqual(self.get("secret", "holdfast-node")["type"], "kubernetes.io/tls")
 
     def test_a_ca_directory_without_a_secret_type_renews_with_the_clusters_type(self):
         self.kubectl("apply", "--filename=-", stdin=self.secrets_without_context("ca"))
-        (self.folder / "ca/secret-type").unlink()
+        (self.directory / "ca/secret-type").unlink()
         self.make_certs()
 
     def test_make_certs_renews_only_with_the_clusters_ca(self):
@@ -56,7 +56,7 @@ class Certificates(KubeletTest):
         self.make_certs()
         self.assert_make_certs_refuses("other", "a different CA than the one in other")
         self.assert_make_certs_refuses("empty", "empty has no ca.key")
-        self.assertFalse((self.folder / "empty").exists())
+        self.assertFalse((self.directory / "empty").exists())
 
         before = self.secret("holdfast-operator")
         self.make_certs()
@@ -64,8 +64,8 @@ class Certificates(KubeletTest):
         self.assertEqual(after["ca.crt"], before["ca.crt"])
         self.assertNotEqual(after["tls.crt"], before["tls.crt"])
 
-        both = before["ca.crt"] + (self.folder / "other/ca.crt").read_text()
-        (self.folder / "ca/ca.crt").write_text(both, newline="\r\n")
+        both = before["ca.crt"] + (self.directory / "other/ca.crt").read_text()
+        (self.directory / "ca/ca.crt").write_text(both, newline="\r\n")
         self.make_certs()
 
     def test_make_certs_makes_no_ca_if_it_may_not_read_the_secrets(self):
@@ -96,10 +96,10 @@ class Certificates(KubeletTest):
         section = (ROOT / "docs/operate/kubernetes.md").read_text().split("## With Argo CD")[1]
         check = ["sh", "-c", section.split("```")[1].removeprefix("sh")]
         self.variables["HELM_NAMESPACE"] = self.namespace
-        (self.folder / "deploy").symlink_to(ROOT / "deploy")
+        (self.directory / "deploy").symlink_to(ROOT / "deploy")
         self.make_certs()
         self.kubectl("apply", "--filename", ROOT / "deploy/kubernetes")
-        (self.folder / "values.yaml").write_text("{}")
+        (self.directory / "values.yaml").write_text("{}")
         self.run_here(*check)
-        (self.folder / "values.yaml").write_text("tls: {certManager: {enabled: true}}")
+        (self.directory / "values.yaml").write_text("tls: {certManager: {enabled: true}}")
         self.assertIn("allowSwitchTo=holdfast-ca", self.try_here(*check).stderr)

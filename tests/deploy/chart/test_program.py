@@ -12,11 +12,11 @@ USAGES = {"server auth": "serverAuth", "client auth": "clientAuth"}
 
 class Program(KubeletTest):
     def issue(self, name, *options):
-        """Writes a folder in the layout of a Secret."""
-        (self.folder / name).mkdir()
+        """Writes a directory in the layout of a Secret."""
+        (self.directory / name).mkdir()
         command = ["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384"]
         self.run_here(*command, "-keyout", f"{name}/tls.key", "-out", f"{name}/tls.crt", *options)
-        (self.folder / name / "ca.crt").write_bytes((self.folder / "ca/tls.crt").read_bytes())
+        (self.directory / name / "ca.crt").write_bytes((self.directory / "ca/tls.crt").read_bytes())
 
     def issue_as_asked(self, spec):
         kinds = {"uris": "URI", "dnsNames": "DNS", "ipAddresses": "IP"}
@@ -27,10 +27,10 @@ class Program(KubeletTest):
             "-addext", f"subjectAltName={','.join(names)}", "-addext", f"extendedKeyUsage={','.join(usages)}",
             "-addext", "basicConstraints=critical,CA:FALSE",
         )  # fmt: skip
-        self.kubectl("create", "secret", "generic", spec["secretName"], "--from-file", self.folder / spec["secretName"])
+        self.kubectl("create", "secret", "generic", spec["secretName"], "--from-file", self.directory / spec["secretName"])
 
     def ping(self, port):
-        client = self.folder / "holdfast-client"
+        client = self.directory / "holdfast-client"
         tls = ssl.create_default_context(cafile=client / "ca.crt")
         tls.load_cert_chain(client / "tls.crt", client / "tls.key")
         with tls.wrap_socket(socket.create_connection(("127.0.0.1", port), 60), server_hostname="holdfast") as stream:
@@ -55,5 +55,5 @@ class Program(KubeletTest):
         self.assertIn("billing", self.run_here("holdfast", "whoami", *connection))
         status = json.loads(self.run_here("holdfast", "cluster", "status", "--json", *connection))
         self.assertEqual(status["leader_priorities"], {"1": -1})
-        eventually("there is a backup", lambda: list(self.folder.glob("*/backups/*.hfbackup")))
+        eventually("there is a backup", lambda: list(self.directory.glob("*/backups/*.hfbackup")))
         self.assertEqual([self.ping(self.ports["holdfast-0", port]) for port in [6379, 26379]], [b"+PONG\r\n"] * 2)

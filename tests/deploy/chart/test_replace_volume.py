@@ -20,7 +20,7 @@ class ReplaceVolume(KubeletTest):
         super().setUp()
         self.make_certs()
         self.command = [ROOT / "deploy/kubernetes/replace-volume", "--namespace", self.namespace, "holdfast-1"]
-        kubectl = self.folder / "bin/kubectl"
+        kubectl = self.directory / "bin/kubectl"
         kubectl.write_text(KUBECTL.format(kubectl=shutil.which("kubectl"), address=self.address()))
         kubectl.chmod(0o755)
 
@@ -80,21 +80,21 @@ class ReplaceVolume(KubeletTest):
         self.assertEqual(self.claim(), before)
 
     def test_the_secret_is_used_when_the_local_certificate_has_expired(self):
-        folder = f"certs/kubernetes-{self.namespace}/operator"
-        self.run_here("holdfast", "certs", "operator", "operator", "--ca=ca", f"--out={folder}", "--valid-for=1s")
+        directory = f"certs/kubernetes-{self.namespace}/operator"
+        self.run_here("holdfast", "certs", "operator", "operator", "--ca=ca", f"--out={directory}", "--valid-for=1s")
         self.helm()
         self.start_nodes(3)
-        whoami = ["holdfast", "whoami", f"--endpoints=https://{self.address()}", f"--certs={folder}"]
+        whoami = ["holdfast", "whoami", f"--endpoints=https://{self.address()}", f"--certs={directory}"]
         eventually("the certificate has expired", lambda: self.try_here(*whoami).returncode != 0)
         self.kubectl("delete", "secret", "holdfast-operator")
         self.set_ready("holdfast-1", False)
-        self.assertRegex(self.try_here(*self.command).stderr, f"with {folder}: .*expired")
+        self.assertRegex(self.try_here(*self.command).stderr, f"with {directory}: .*expired")
 
         self.make_certs()
         self.assert_replaced_by(4)
 
     def test_a_subchart_is_sent_to_steps_that_the_manual_has(self):
-        parent = self.folder / "parent"
+        parent = self.directory / "parent"
         shutil.copytree(CHART, parent / "charts/holdfast")
         (parent / "Chart.yaml").write_text("{apiVersion: v2, name: holdfast, version: 1.0.0}")
         self.output(self.call("helm", "install", "--no-hooks", "holdfast", parent))

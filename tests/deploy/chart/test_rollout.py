@@ -89,8 +89,8 @@ class Rollout(NamespaceTest):
 
     def test_the_script_replaces_no_pod_whose_restart_is_not_safe(self):
         self.change_image("new")
-        for answer in ["""echo '{"restart_blockers":["it is broken"]}'""", "echo it is broken; return 64"]:
+        for response in ["""echo '{"restart_blockers":["it is broken"]}'""", "echo it is broken; return 64"]:
             # No kubelet runs the command, so an exported shell function answers for the pod.
-            kubectl = f'() {{ if [[ $3 == exec ]]; then {answer}; else command kubectl "$@"; fi; }}'
+            kubectl = f'() {{ if [[ $3 == exec ]]; then {response}; else command kubectl "$@"; fi; }}'
             self.assert_script_fails("it is broken", {"BASH_FUNC_kubectl%%": kubectl})
         self.assertEqual(self.tags(), ["old"] * 3)

@@ -34,7 +34,7 @@ class Sites(KubeletTest):
         for machine in site:
             self.nodes[machine].kill()
             self.nodes[machine].wait(PATIENCE_S)
-            shutil.rmtree(self.folder / machine)
+            shutil.rmtree(self.directory / machine)
 
     def test_a_hold_at_the_standby_site_outlasts_the_way_back(self):
         learner, recover, join, remove = re.findall(r"(?s)```sh\s+(.*?)```", (ROOT / "docs/operate/sites.md").read_text())

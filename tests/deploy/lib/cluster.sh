@@ -1,6 +1,6 @@
 # shellcheck shell=bash
-# Requests to the three nodes of a compose project, and checks of the answers.
-# Sourced. Expects WORK, a scratch folder, PROJECT, the name of the compose project, and HOLDFAST_CERTS.
+# Requests to the three nodes of a compose project, and checks of the responses.
+# Sourced. Expects WORK, a scratch directory, PROJECT, the name of the compose project, and HOLDFAST_CERTS.
 
 readonly NODES=(n1 n2 n3)
 CHECKS=0
@@ -18,7 +18,7 @@ passed() {
 
 fail() {
   printf 'compose-test: FAILED: %s\n' "$*" >&2
-  [[ -z $STATUS ]] || printf 'compose-test: the last answer was %s %s\n' "$STATUS" "$BODY" >&2
+  [[ -z $STATUS ]] || printf 'compose-test: the last response was %s %s\n' "$STATUS" "$BODY" >&2
   exit 1
 }
 
@@ -64,16 +64,16 @@ wait_for_health() {
   passed "healthy: $*"
 }
 
-# Sends one request to a published port. Sets STATUS (000 when there was no answer) and BODY.
-# The service answers within 5 s whatever happens, so 7 s means no answer.
+# Sends one request to a published port. Sets STATUS (000 when there was no response) and BODY.
+# The service responds within 5 s whatever happens, so 7 s means no response.
 request() {
   local method=$1 where=$2 body=${3:-}
-  local args=(--silent --max-time 7 --output "$WORK/answer" --write-out '%{http_code}' --request "$method")
+  local args=(--silent --max-time 7 --output "$WORK/response" --write-out '%{http_code}' --request "$method")
   [[ -z $body ]] || args+=(--header 'content-type: application/json' --data "$body")
   args+=(--cacert "$HOLDFAST_CERTS/ca.crt" --cert "$HOLDFAST_CERTS/tls.crt" --key "$HOLDFAST_CERTS/tls.key")
-  : >"$WORK/answer"
+  : >"$WORK/response"
   STATUS=$("${CURL[@]}" "${args[@]}" "$where") || true
-  BODY=$(<"$WORK/answer")
+  BODY=$(<"$WORK/response")
 }
 
 # As `request`, but from within the network of a NODE that the host no longer reaches. The image has no curl.
@@ -84,21 +84,21 @@ request_inside() {
   request "$2" "https://127.0.0.1:7101$3" "${4:-}"
 }
 
-# A node without a majority must answer 503 (no effect) or 504 (unknown outcome).
+# A node without a majority must return 503 (no effect) or 504 (unknown outcome).
 refuses() {
   local node=$1
   shift
   request_inside "$node" "$@"
-  [[ $STATUS == 503 || $STATUS == 504 ]] || fail "$node is cut off and answered $1 $2"
+  [[ $STATUS == 503 || $STATUS == 504 ]] || fail "$node is cut off and responded to $1 $2"
 }
 
-answered() {
+has_responded() {
   request "$@"
   [[ $STATUS != 000 && $STATUS != 503 && $STATUS != 504 ]]
 }
 
 # Retries a request until the cluster responds. The token makes retries idempotent.
-request_served() { wait_until 20 "an answer from $2" answered "$@"; }
+request_served() { wait_until 20 "a response from $2" has_responded "$@"; }
 
 new_token() { od -An -N16 -tx1 /dev/urandom | tr -d ' \n'; }
 

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Runs a real Kubernetes control plane on loopback: etcd, kube-apiserver and, on request, controllers. No pod runs.
 
-usage: control_plane.py FOLDER [KUBE_APISERVER_OPTION...]
+usage: control_plane.py DIRECTORY [KUBE_APISERVER_OPTION...]
 
 Prints the API server's URL when it is ready, and stops when standard input closes. The URL is also the issuer of the
-service accounts' tokens. FOLDER gets `kubeconfig` for an administrator, `ca.crt` for the server's certificate, and logs.
+service accounts' tokens. DIRECTORY gets `kubeconfig` for an administrator, `ca.crt` for the server's certificate, and logs.
 """
 
 import atexit
@@ -25,10 +25,10 @@ PATIENCE_S = 300
 class ControlPlane:
     """Manages the control plane's processes and files."""
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder.resolve()
-        self.kubeconfig = self.folder / "kubeconfig"
-        self.environment = {**os.environ, "KUBECONFIG": str(self.kubeconfig), "KUBECACHEDIR": str(self.folder / "cache")}
+    def __init__(self, directory: Path) -> None:
+        self.directory = directory.resolve()
+        self.kubeconfig = self.directory / "kubeconfig"
+        self.environment = {**os.environ, "KUBECONFIG": str(self.kubeconfig), "KUBECACHEDIR": str(self.directory / "cache")}
         self.processes: list[subprocess.Popen[bytes]] = []
         self.url = ""
 
@@ -67,7 +67,7 @@ class ControlPlane:
         )  # fmt: skip
         self.openssl("genrsa", "-out", "accounts.key", "2048")
         token = secrets.token_hex()
-        (self.folder / "tokens.csv").write_text(f"{token},admin,admin,system:masters\n")
+        (self.directory / "tokens.csv").write_text(f"{token},admin,admin,system:masters\n")
         config = {
             "apiVersion": "v1",
             "kind": "Config",
@@ -80,11 +80,11 @@ class ControlPlane:
         self.kubeconfig.write_text(json.dumps(config))
 
     def openssl(self, *args: str) -> None:
-        subprocess.run(["openssl", *args], cwd=self.folder, check=True, capture_output=True)
+        subprocess.run(["openssl", *args], cwd=self.directory, check=True, capture_output=True)
 
     def spawn(self, program: str, *args: str) -> None:
-        with (self.folder / f"{program}.log").open("wb") as log:
-            process = subprocess.Popen([program, *args], cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        with (self.directory / f"{program}.log").open("wb") as log:
+            process = subprocess.Popen([program, *args], cwd=self.directory, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         self.processes.append(process)
 
     def wait_until_ready(self) -> None:
@@ -92,7 +92,7 @@ class ControlPlane:
         for path in ["/readyz", "/api/v1/namespaces/default"]:
             while subprocess.run(["kubectl", "get", "--raw", path], env=self.environment, capture_output=True).returncode:
                 if time.monotonic() > deadline or any(process.poll() is not None for process in self.processes):
-                    logs = "\n".join(log.read_text()[-2000:] for log in self.folder.glob("*.log"))
+                    logs = "\n".join(log.read_text()[-2000:] for log in self.directory.glob("*.log"))
                     raise RuntimeError(f"the control plane did not start:\n{logs}")
                 time.sleep(0.5)
 
@@ -103,8 +103,8 @@ class ControlPlane:
 
 
 @contextlib.contextmanager
-def control_plane(folder: Path, options: Sequence[str] = ()) -> Iterator[ControlPlane]:
-    plane = ControlPlane(folder)
+def control_plane(directory: Path, options: Sequence[str] = ()) -> Iterator[ControlPlane]:
+    plane = ControlPlane(directory)
     try:
         plane.start(options)
         yield plane

@@ -39,7 +39,7 @@ def show_key(context, case, kwargs):
 
 
 @schemathesis.check
-def gets_only_its_rights(context, response, case):
+def gets_only_its_permissions(context, response, case):
     """Checks that the restricted caller is authenticated, but cannot access other locks or admin routes."""
     if not WEAK_KEY:
         return
@@ -53,7 +53,7 @@ def gets_only_its_rights(context, response, case):
     elif path == "/v1/renew":
         assert status != 200, "the caller renewed a lock of others"
     else:
-        assert status in (400, 403, 404, 405), "the caller got past the check of its rights"
+        assert status in (400, 403, 404, 405), "the caller got past the permission check"
 
 
 def hurries(values):

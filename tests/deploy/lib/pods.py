@@ -1,6 +1,6 @@
 """Runs the pods of the Kubernetes manifests as containers of Docker, reading them as a kubelet would, and checks them.
 
-Called by tests/deploy/kubernetes: pods.py FOLDER IMAGE NAME CERTS.
+Called by tests/deploy/kubernetes: pods.py DIRECTORY IMAGE NAME CERTS.
 All that it makes has NAME in its name, and is removed.
 """
 
@@ -52,8 +52,8 @@ def wait_until(what, condition):
 class Manifests:
     """The parsed manifests, indexed by kind and name."""
 
-    def __init__(self, folder):
-        documents = [d for f in sorted(pathlib.Path(folder).glob("*.yaml")) for d in yaml.safe_load_all(f.read_text())]
+    def __init__(self, directory):
+        documents = [d for f in sorted(pathlib.Path(directory).glob("*.yaml")) for d in yaml.safe_load_all(f.read_text())]
         self.by_kind = {}
         for document in documents:
             self.by_kind.setdefault(document["kind"], {})[document["metadata"]["name"]] = document
@@ -129,17 +129,17 @@ class Cluster:
         )  # fmt: skip
 
     def project(self, ordinal, name):
-        """Writes the files of a ConfigMap or Secret volume into a folder, and returns that."""
+        """Writes the files of a ConfigMap or Secret volume into a directory, and returns that."""
         (volume,) = (volume for volume in self.manifests.pod_spec["volumes"] if volume["name"] == name)
         files = self.files
         if "secret" in volume:
             data = self.manifests.by_kind["Secret"][volume["secret"]["secretName"]]["data"]
             files = {file: base64.b64decode(text).decode() for file, text in data.items()}
-        folder = self.work / f"{self.pod(ordinal)}-{name}"
-        folder.mkdir(exist_ok=True)
+        directory = self.work / f"{self.pod(ordinal)}-{name}"
+        directory.mkdir(exist_ok=True)
         for file, text in files.items():
-            (folder / file).write_text(text)
-        return folder
+            (directory / file).write_text(text)
+        return directory
 
     def start(self, ordinal, is_ready_soon=True):
         """Starts a pod. The client Service routes only to ready pods, so that a joining pod does not reach itself."""
@@ -281,8 +281,8 @@ def it_grows(cluster, fence):
 
 
 def main():
-    folder, image, name, certs = sys.argv[1:]
-    manifests = Manifests(folder)
+    directory, image, name, certs = sys.argv[1:]
+    manifests = Manifests(directory)
     manifests.check_references()
     with tempfile.TemporaryDirectory() as work:
         pathlib.Path(work).chmod(0o755)

@@ -1,4 +1,4 @@
-"""The Dockerfile's final image as a folder. This machine's /usr stands in for the base image."""
+"""The Dockerfile's final image as a directory. This machine's /usr stands in for the base image."""
 
 import json
 import re
@@ -8,7 +8,7 @@ from pathlib import Path
 
 from commands import run
 
-SYSTEM_FOLDERS = ["/usr", "/bin", "/sbin", "/lib", "/lib64"]
+SYSTEM_DIRECTORIES = ["/usr", "/bin", "/sbin", "/lib", "/lib64"]
 
 
 def final_instructions(dockerfile):
@@ -68,15 +68,15 @@ class Image:
     def mounts(self, root):
         """The options of bwrap for a file system whose own files are in `root`."""
         options = ["--bind", root, "/", "--dev", "/dev", "--proc", "/proc"]
-        for folder in SYSTEM_FOLDERS:
-            options += ["--ro-bind-try", folder, folder]
+        for directory in SYSTEM_DIRECTORIES:
+            options += ["--ro-bind-try", directory, directory]
         options += ["--tmpfs", "/usr/local", "--dir", "/usr/local/bin"]
         return options + self.program_mount
 
-    def create_volume(self, folder, mount_point):
+    def create_volume(self, directory, mount_point):
         """As in Docker, a new volume gets the owner and the files that the image has at its mount point."""
         original = self.root / Path(mount_point).relative_to("/")
         if original.exists():
-            run("cp", "--archive", original, folder)
+            run("cp", "--archive", original, directory)
         else:
-            folder.mkdir()
+            directory.mkdir()

@@ -11,13 +11,13 @@ SUBNET = "10.0.0"
 
 
 class Network:
-    def __init__(self, folder, cleanup):
+    def __init__(self, directory, cleanup):
         assert not run("ip", "route"), "the tests need a network of their own: run tests/deploy/services/check"
-        self.folder = folder
+        self.directory = directory
         self.cleanup = cleanup
         self.addresses = {}
-        folder.mkdir()
-        self.hosts_file = folder / "hosts"
+        directory.mkdir()
+        self.hosts_file = directory / "hosts"
         self.hosts_file.write_text("127.0.0.1 localhost\n")
         run("ip", "link", "set", "lo", "up")
         self.add_link("bridge0", "type", "bridge")
@@ -29,10 +29,10 @@ class Network:
 
     def inside(self, host):
         """The prefix that runs a command in the host's namespace."""
-        return ["nsenter", f"--net={self.folder / host}"]
+        return ["nsenter", f"--net={self.directory / host}"]
 
     def add_host(self, host):
-        namespace = self.folder / host
+        namespace = self.directory / host
         namespace.touch()
         run("unshare", f"--net={namespace}", "ip", "link", "set", "lo", "up")
         self.cleanup.callback(run, "umount", namespace)
@@ -40,7 +40,7 @@ class Network:
     def connect(self, host):
         number = len(self.addresses) + 2
         address = f"{SUBNET}.{number}"
-        peer = ["peer", "name", "eth0", "netns", self.folder / host]
+        peer = ["peer", "name", "eth0", "netns", self.directory / host]
         self.add_link(f"veth{number}", "master", "bridge0", "type", "veth", *peer)
         run(*self.inside(host), "ip", "address", "add", f"{address}/24", "dev", "eth0")
         run(*self.inside(host), "ip", "link", "set", "eth0", "up")

@@ -14,13 +14,13 @@ from waiting import PATIENCE_S, eventually
 
 
 class Project:
-    def __init__(self, checkout, variables, program, folder, cleanup):
+    def __init__(self, checkout, variables, program, directory, cleanup):
         self.config = read_config(checkout, variables)
         services = self.config["services"]
-        self.folder = folder
+        self.directory = directory
         self.cleanup = cleanup
-        self.image = Image(the_dockerfile(services), program, folder / "image")
-        self.network = Network(folder / "network", cleanup)
+        self.image = Image(the_dockerfile(services), program, directory / "image")
+        self.network = Network(directory / "network", cleanup)
         dependencies = {name: settings.get("depends_on", {}) for name, settings in services.items()}
         order = TopologicalSorter(dependencies).static_order()
         self.services = {name: Service(self, name, services[name]) for name in order}
@@ -43,11 +43,11 @@ class Project:
     def source_of(self, volume):
         if volume["type"] == "bind":
             source = Path(volume["source"])
-            assert source.is_relative_to(self.folder), f"{source} is outside the checkout"
+            assert source.is_relative_to(self.directory), f"{source} is outside the checkout"
             if not source.exists():
                 source.mkdir(parents=True)
             return source
-        source = self.folder / self.config["volumes"][volume["source"]]["name"]
+        source = self.directory / self.config["volumes"][volume["source"]]["name"]
         if not source.exists():
             self.image.create_volume(source, volume["target"])
         return source
@@ -69,8 +69,8 @@ class Service:
         self.image = project.image
         self.name = name
         self.settings = settings
-        self.root = project.folder / f"root-{name}"
-        self.log = project.folder / f"{name}.log"
+        self.root = project.directory / f"root-{name}"
+        self.log = project.directory / f"{name}.log"
         self.join_network()
 
     def join_network(self):

@@ -29,8 +29,8 @@ CHECKOUT_OWNER = 1000
 class ComposeFile(unittest.TestCase):
     def setUp(self):
         os.umask(0o022)
-        self.folder = Path(self.enterContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))).resolve()
-        self.checkout = self.folder / "checkout"
+        self.directory = Path(self.enterContext(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))).resolve()
+        self.checkout = self.directory / "checkout"
         self.certs = self.checkout / "certs/client"
         shutil.copytree(REPOSITORY / "deploy/compose", self.checkout / "deploy/compose")
         for name in ["docker-compose.yml", ".env", "Dockerfile"]:
@@ -42,11 +42,11 @@ class ComposeFile(unittest.TestCase):
         """Starts the project. A failure shows the services' output."""
         with ExitStack() as cleanup:
             try:
-                project = Project(self.checkout, variables, HOLDFAST, self.folder, cleanup)
+                project = Project(self.checkout, variables, HOLDFAST, self.directory, cleanup)
                 project.up()
                 yield project
             except Exception as error:
-                for log in sorted(self.folder.glob("*.log")):
+                for log in sorted(self.directory.glob("*.log")):
                     error.add_note(f"--- {log.name}\n{log.read_text()[-3000:]}")
                 raise
 
@@ -114,8 +114,8 @@ class ComposeFile(unittest.TestCase):
             for node in project.nodes:
                 self.assertEqual(node.run("id", "-u"), "65532\n")
                 self.assertTrue(node.settings.get("read_only"))
-                folders = [project.source_of(volume) for volume in node.settings["volumes"]]
-                self.assertEqual([key.name for folder in folders for key in folder.rglob("*.key")], ["tls.key"])
+                directories = [project.source_of(volume) for volume in node.settings["volumes"]]
+                self.assertEqual([key.name for directory in directories for key in directory.rglob("*.key")], ["tls.key"])
 
     def test_the_checkouts_owner_alone_gets_the_keys_and_can_ask_for_another(self):
         self.certs = self.checkout / "other/billing"
@@ -123,9 +123,9 @@ class ComposeFile(unittest.TestCase):
             certs = project.services["certs"]
             certs.run(*certs.command(), "client", "billing")
             self.assertIn("billing", self.as_client(HOLDFAST, "whoami"))
-        folder = self.certs.parent
-        self.assertEqual({path.stat().st_uid for path in [folder, *folder.rglob("*")]}, {CHECKOUT_OWNER})
-        modes = {key.parent.name: key.stat().st_mode & 0o777 for key in folder.rglob("*.key")}
+        directory = self.certs.parent
+        self.assertEqual({path.stat().st_uid for path in [directory, *directory.rglob("*")]}, {CHECKOUT_OWNER})
+        modes = {key.parent.name: key.stat().st_mode & 0o777 for key in directory.rglob("*.key")}
         self.assertEqual(modes, {"billing": 0o600, "client": 0o600, "operator": 0o600})
 
     def test_certificates_that_end_soon_are_renewed_while_the_nodes_run(self):

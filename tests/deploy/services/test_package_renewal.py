@@ -1,4 +1,4 @@
-"""Runs the command of the package's timer, with a folder of the test in place of /etc."""
+"""Runs the command of the package's timer, with a directory of the test in place of /etc."""
 
 import os
 import re
@@ -23,7 +23,7 @@ class PackageRenewal(unittest.TestCase):
         path = f"{HOLDFAST.parent}:{DEPLOY}/debian:/usr/bin:/bin"
         return run(*sandbox, "--setenv", "PATH", path, "sh", "-ec", script)
 
-    def renewed_folders(self):
+    def renewed_directories(self):
         before = {path: path.read_text() for path in self.etc.rglob("tls.crt")}
         unit = (DEPLOY / "systemd/holdfast-renew-certs.service").read_text()
         self.shell(re.search("ExecStart=/usr/sbin/(.*)", unit)[1])
@@ -31,17 +31,17 @@ class PackageRenewal(unittest.TestCase):
 
     def test_what_is_due_is_renewed_once_and_the_node_can_read_it(self):
         self.shell("holdfast certs renew holdfast/ca --all --valid-for 2d; holdfast-setup-certs holdfast/ca/node")
-        self.assertEqual(self.renewed_folders(), {"certs", "node"}, "the clients have their whole lifetime left")
-        self.assertEqual(self.renewed_folders(), set())
+        self.assertEqual(self.renewed_directories(), {"certs", "node"}, "the clients have their whole lifetime left")
+        self.assertEqual(self.renewed_directories(), set())
         self.assertEqual(self.shell("stat -c '%G %a' holdfast/certs/tls.key"), "holdfast 640\n")
 
     def test_a_directory_that_the_operator_created_with_this_ca_keeps_its_names(self):
         self.shell("holdfast certs node n1 --host locks.example --ca holdfast/ca --valid-for 2d")
         self.shell("holdfast-setup-certs n1; rm -r systemd")
-        self.assertEqual(self.renewed_folders(), {"certs"})
+        self.assertEqual(self.renewed_directories(), {"certs"})
         self.assertIn("locks.example", run("openssl", "x509", "-text", "-in", self.etc / "holdfast/certs/tls.crt"))
         self.assertFalse((self.etc / "systemd").exists(), "a renewal does not turn TLS on")
 
     def test_a_directory_of_another_ca_is_left_alone(self):
         self.shell("holdfast certs ca; holdfast certs node n1 --valid-for 2d; holdfast-setup-certs n1")
-        self.assertEqual(self.renewed_folders(), set())
+        self.assertEqual(self.renewed_directories(), set())

@@ -16,8 +16,8 @@ from pathlib import Path
 
 import redis
 
-from folders import HERE, INSTALLED
 from locks import ONE_ADDRESS, ROUTES, WITH_SENTINELS, ClientEnded, Library, Lock
+from paths import HERE, INSTALLED
 
 # tests/redis/check builds the drivers there.
 BUILT = Path(os.environ["REDIS_DRIVERS"])
@@ -32,19 +32,19 @@ class Driver(Lock):
         self.can_wait = can_wait
         addresses = ",".join(map(str, settings.addresses))
         arguments = [variant, settings.route, addresses, settings.name, str(settings.ttl_s), str(settings.timeout_s)]
-        self.steps, self.answers = self.start(arguments)
+        self.steps, self.replies = self.start(arguments)
         self.callback(self.abort)
 
     def step(self, step):
-        answer = ""
+        reply = ""
         with suppress(ConnectionError):
             self.steps.write(f"{step}\n".encode())
-            answer = self.answers.readline().decode().strip()
-        if not answer:
+            reply = self.replies.readline().decode().strip()
+        if not reply:
             raise ClientEnded("the driver has ended")
-        if answer not in ("true", "false") and not answer.isdigit():
-            raise redis.RedisError(answer)
-        return json.loads(answer)
+        if reply not in ("true", "false") and not reply.isdigit():
+            raise redis.RedisError(reply)
+        return json.loads(reply)
 
     def take(self):
         return self.step("take")

@@ -297,7 +297,7 @@ impl Client {
                 Connection { network: network.clone(), client: me, node, hang_up: Some(hang_up) };
             let response = told.await.map_err(|_| NoReply::Lost)?;
             if let Some(hang_up) = connection.hang_up.take() {
-                let _ = hang_up.send(()); // The answer is already in flight.
+                let _ = hang_up.send(()); // The response is already in flight.
             }
             if !network.cross(node, me).await {
                 std::future::pending::<()>().await;

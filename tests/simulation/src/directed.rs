@@ -274,7 +274,7 @@ fn a_wait_that_is_proposed_again_after_it_ended_leaves_no_waiter_behind() {
     let mut scenario = Scenario::new(3, NO_SNAPSHOTS);
     let (leader, follower) = (scenario.leader(), scenario.followers()[0]);
     scenario.hold(leader, 1, 60_000);
-    // The leader gets the acquire, and its answer is lost.
+    // The leader gets the acquire, and its response is lost.
     scenario.inject(Fault::Isolate {
         who: Target::Node(follower),
         outgoing: false,
@@ -325,7 +325,7 @@ fn a_lost_abandon_is_proposed_again_long_before_the_lease_ends() {
     let acquire = async move { replica.acquire(attempt_of(1, 60_000, 0)).await };
     let (_, delivery) = scenario.world.complete(follower, acquire).unwrap().unwrap();
     scenario.inject(cut_off(follower));
-    drop(delivery); // The client has gone before it got the answer.
+    drop(delivery); // The client has gone before it got the response.
     scenario.run_ms(12_000); // Longer than the timeout of two proposals.
     assert!(scenario.holder().is_some());
     scenario.inject(Fault::HealLinks);

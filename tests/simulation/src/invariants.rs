@@ -11,13 +11,13 @@ mod healing;
 mod increments;
 mod model;
 mod outcomes;
+mod redis_locks;
 mod releasing;
 mod replicas_equal;
 #[cfg(test)]
 mod sample;
 pub(super) mod shares;
 mod slots;
-mod takes;
 mod unix_time;
 
 use std::fmt;
@@ -73,7 +73,7 @@ pub(crate) fn check(
 /// Checks a run with key space clients. The model verifies locks and keys together.
 pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Probe]) -> Vec<Violation> {
     let mut violations = increments::check(&calls.records);
-    violations.extend(takes::check(journal, &calls.records));
+    violations.extend(redis_locks::check(journal, &calls.records));
     violations.extend(unix_time::check(&calls.records));
     if calls.unfinished > 0 {
         violations.push(Violation::new(
@@ -87,7 +87,7 @@ pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Pro
 
 fn check_state(journal: &Journal, probes: &[Probe]) -> Vec<Violation> {
     let mut violations = healing::check(probes);
-    violations.extend(journal.unserved.iter().map(|what| Violation::new(takes::SERVES_WAITERS, what)));
+    violations.extend(journal.unserved.iter().map(|what| Violation::new(redis_locks::SERVES_WAITERS, what)));
     let usage = journal.usage.finding.iter();
     violations.extend(
         usage.map(|what| Violation::new("callers are counted exactly and stay within their quotas", what)),

@@ -85,7 +85,7 @@ impl SlowLink {
 /// A node's cluster id and boot number.
 type Standing = (Option<u128>, u64);
 
-/// A request that has arrived, and where its answer goes.
+/// A request that has arrived, and where its response goes.
 struct Arrival {
     from: NodeId,
     kind: CallKind,

@@ -24,12 +24,12 @@ pub(super) struct Scenario {
 pub(super) struct PendingReply<T>(Arc<Mutex<Option<(T, Nanos)>>>);
 
 impl<T: Clone> PendingReply<T> {
-    /// The answer, once it has arrived.
+    /// The response, once it has arrived.
     pub(super) fn now(&self) -> Option<T> {
         self.0.lock().unwrap().as_ref().map(|(told, _)| told.clone())
     }
 
-    /// When the answer arrived.
+    /// When the response arrived.
     pub(super) fn at(&self) -> Option<Nanos> {
         self.0.lock().unwrap().as_ref().map(|(_, at)| *at)
     }
@@ -101,7 +101,7 @@ impl Scenario {
         PendingReply(told)
     }
 
-    /// Calls a node and waits for its answer.
+    /// Calls a node and waits for its response.
     pub(super) fn ask<T, F>(&mut self, node: NodeId, call: impl FnOnce(SimReplica) -> F) -> T
     where
         T: Clone + Send + 'static,

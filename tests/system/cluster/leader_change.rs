@@ -43,7 +43,7 @@ async fn a_terminated_leader_hands_over_and_responds_to_requests_in_flight() {
     assert!(gap < Duration::from_millis(300), "median {gap:?} of {gaps:?}");
 }
 
-/// A client's last answer, or the lock whose acquire got none.
+/// A client's last response, or the lock whose acquire got none.
 type LastCall = Result<Response, String>;
 
 /// Clients that wait at the leader, and clients that acquire there without a pause.

@@ -65,7 +65,7 @@ fn start_with_disk_faults(cluster: &Cluster) {
     fs::write(cluster.directory().join("faults"), "0000 0").unwrap();
     let directory = cluster.directory().display();
     let script = format!(
-        "#!/bin/sh\nexport LD_PRELOAD={directory}/faults.so CHAOS_DISK={directory}/faults CHAOS_DISK_FOLDER={directory}\n\
+        "#!/bin/sh\nexport LD_PRELOAD={directory}/faults.so CHAOS_DISK={directory}/faults CHAOS_DISK_DIRECTORY={directory}\n\
          NOTIFY_SOCKET={directory}/notify WATCHDOG_USEC=1000000 exec '{}' \"$@\"\n",
         holdfast().display()
     );

@@ -1,4 +1,4 @@
-//! Holdfast and Redis 8.8 give equal answers to seeded random commands, transactions and scripts.
+//! Holdfast and Redis 8.8 give equal replies to seeded random commands, transactions and scripts.
 
 mod blocking;
 mod commands;

@@ -181,7 +181,7 @@ async fn send_misplaced_token(cluster: &Cluster, node: u64, lock: &str, token: &
         stream.shutdown().await.unwrap();
         let mut response = Vec::new();
         let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut response)).await;
-        drop(read.expect("it is answered or cut")); // A cut connection is an answer, too.
+        drop(read.expect("it is answered or cut")); // A cut connection is a response, too.
     }
 }
 

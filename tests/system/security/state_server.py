@@ -1,11 +1,11 @@
-"""A state server with TLS and a password: state_server.py CERTIFICATE_FOLDER USER:PASSWORD. It prints its port."""
+"""A state server with TLS and a password: state_server.py CERTIFICATE_DIRECTORY USER:PASSWORD. It prints its port."""
 
 import base64
 import ssl
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-FOLDER, LOGIN = sys.argv[1:]
+DIRECTORY, LOGIN = sys.argv[1:]
 states = [b""]
 
 
@@ -28,7 +28,7 @@ class Handler(BaseHTTPRequestHandler):
 
 
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-context.load_cert_chain(f"{FOLDER}/tls.crt", f"{FOLDER}/tls.key")
+context.load_cert_chain(f"{DIRECTORY}/tls.crt", f"{DIRECTORY}/tls.key")
 server = HTTPServer(("127.0.0.1", 0), Handler)
 server.socket = context.wrap_socket(server.socket, server_side=True)
 print(server.server_port, flush=True)

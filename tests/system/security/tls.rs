@@ -17,7 +17,7 @@ use tempfile::TempDir;
 
 use crate::storage::backups::error_of;
 
-/// A CA with the folders `node`, `billing` and `olga`.
+/// A CA with the directories `node`, `billing` and `olga`.
 pub(crate) struct Certs(TempDir);
 
 impl Certs {
@@ -74,7 +74,7 @@ impl Certs {
         cluster
     }
 
-    /// A client with new connections. The folder `.` has no certificate.
+    /// A client with new connections. The directory `.` has no certificate.
     pub(crate) fn client(&self, directory: &str, node: &Node) -> Client {
         Client::with_certificates(https(node), &self.path(directory))
     }
@@ -88,7 +88,7 @@ impl Certs {
     }
 }
 
-/// Runs another program in the CA's folder.
+/// Runs another program in the CA's directory.
 fn tool(certs: &Certs, program: &str, line: &str) -> Output {
     Command::new(program).args(line.split_whitespace()).current_dir(certs.path(".")).output().unwrap()
 }

@@ -450,7 +450,7 @@ fn node_has(stream: &TcpStream) -> bool {
     })
 }
 
-/// Reads a piece at a time, with pauses, until the answer ends or the connection is cut.
+/// Reads a piece at a time, with pauses, until the response ends or the connection is cut.
 async fn read_slowly(mut stream: TcpStream) -> Vec<u8> {
     let (mut response, mut piece) = (Vec::new(), vec![0; 0x4_0000]);
     while !response.ends_with(b"\r\n0\r\n\r\n") {

@@ -49,7 +49,7 @@ impl Nodes {
     }
 }
 
-/// A load balancer process with its own folder, killed on drop.
+/// A load balancer process with its own directory, killed on drop.
 struct Balancer {
     process: Child,
     client: Client,

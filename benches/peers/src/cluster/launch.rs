@@ -13,7 +13,7 @@ use crate::system::System;
 use crate::zookeeper::java;
 
 const NODES: usize = 3;
-/// The name of the clients' certificate, and of its folder.
+/// The name of the clients' certificate, and of its directory.
 pub(super) const CLIENT: &str = "bench";
 
 /// The processes and their client addresses.
@@ -49,7 +49,7 @@ pub(super) fn all(system: System, programs: &Programs, data: &Path) -> Result<La
     }
 }
 
-/// Returns the nodes' certificate folder.
+/// Returns the nodes' certificate directory.
 fn issue_certificates(program: &Path, data: &Path) -> Result<PathBuf, StartError> {
     for args in [&["ca"][..], &["node", "node", "--host", "127.0.0.1"], &["client", CLIENT]] {
         let output = Command::new(program).arg("certs").args(args).current_dir(data).output();
@@ -89,7 +89,7 @@ fn holdfast(system: System, programs: &Programs, data: &Path) -> Result<Launched
             command
                 .env("LD_PRELOAD", &programs.disk_faults)
                 .env("CHAOS_DISK", control)
-                .env("CHAOS_DISK_FOLDER", data);
+                .env("CHAOS_DISK_DIRECTORY", data);
         }
         if let Some(port) = redis.get(node) {
             command.args(["--redis-listen", &format!("127.0.0.1:{port}")]);

@@ -231,11 +231,11 @@ func outlive(t *testing.T, held *holdfast.Held, ttl time.Duration) {
 	ok(t, held.Err())
 }
 
-func run(t *testing.T, folder string, command ...string) string {
+func run(t *testing.T, directory string, command ...string) string {
 	t.Helper()
 	cmd := process(command[0], command[1:]...)
 	var errors strings.Builder
-	cmd.Dir, cmd.Stderr = folder, &errors
+	cmd.Dir, cmd.Stderr = directory, &errors
 	output, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%q: %v\n%s%s", command, err, output, &errors)

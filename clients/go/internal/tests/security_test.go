@@ -42,7 +42,7 @@ func TestSharedCertificateCases(t *testing.T) {
 // A secured is a node with TLS, and the directory of its CA.
 type secured struct {
 	*testing.T
-	folder, address string
+	directory, address string
 }
 
 func startSecured(t *testing.T) secured {
@@ -58,10 +58,10 @@ func startSecured(t *testing.T) secured {
 	return s
 }
 
-func (s secured) path(name string) string { return filepath.Join(s.folder, name) }
+func (s secured) path(name string) string { return filepath.Join(s.directory, name) }
 
 func (s secured) holdfast(args ...string) string {
-	return run(s.T, s.folder, append([]string{binary}, args...)...)
+	return run(s.T, s.directory, append([]string{binary}, args...)...)
 }
 
 func (s secured) connect(certs string, options ...holdfast.ClientOption) *holdfast.Client {

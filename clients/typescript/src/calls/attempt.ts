@@ -11,7 +11,7 @@ import { Failure, LookupFailure, lossOf, refusal } from "../http/wire.js";
 import { AlreadyDoneError, LockBusyError, LockLostError, RefusedError } from "../model/errors.js";
 import { wait } from "../time/wait.js";
 import {
-  type Answered,
+  type CallResult,
   type Cluster,
   PAUSE_MAX_MS,
   Retries,
@@ -57,7 +57,7 @@ export class Attempt {
   }
 
   /** A waiter first queues behind the client's other waiters for the same locks. If its wait ends there, it tries once. */
-  async run(): Promise<Answered<Granted>> {
+  async run(): Promise<CallResult<Granted>> {
     const { target } = this.requests;
     const { clock, limits } = this.#cluster;
     if (!target.waitMs)
@@ -69,7 +69,7 @@ export class Attempt {
   }
 
   /** Waits in the cluster, or polls if waiters for other locks are using all the permits. */
-  async #waitOrPoll(): Promise<Answered<Granted>> {
+  async #waitOrPoll(): Promise<CallResult<Granted>> {
     const { clock, limits } = this.#cluster;
     for (let pauseMs = 0; ; pauseMs = POLL_PAUSE_MS + POLL_PAUSE_PER_WAITER_MS * limits.waits.queueLength) {
       const granted = await limits.waits.run(clock() + Math.min(pauseMs, this.#waitLeftMs()), this.#signal, () => {
@@ -86,20 +86,20 @@ export class Attempt {
     }
   }
 
-  async #poll(): Promise<Answered<Granted>> {
+  async #poll(): Promise<CallResult<Granted>> {
     const granted = await this.#cluster.limits.polls.run(this.#limit, this.#signal, () => this.#askAfterQueue());
     if (!granted) throw explain(refusal("", { code: "wait_timeout" }), this.requests.target);
     return granted;
   }
 
   /** Restarts the request timeout, so that time spent queuing in the client does not count. */
-  #askAfterQueue(): Promise<Answered<Granted>> {
+  #askAfterQueue(): Promise<CallResult<Granted>> {
     this.#limit = Math.max(this.#limit, new Retries(this.#cluster).until);
     this.requests = new Requests(this.requests.target);
     return this.#askWithTokens();
   }
 
-  async #askWithTokens(): Promise<Answered<Granted>> {
+  async #askWithTokens(): Promise<CallResult<Granted>> {
     const { target } = this.requests;
     const pauses = new Retries(this.#cluster, Infinity);
     for (;;) {
@@ -127,7 +127,7 @@ export class Attempt {
     return code === "lease_expired" || code === "lease_released";
   }
 
-  async #ask(): Promise<Answered<Granted>> {
+  async #ask(): Promise<CallResult<Granted>> {
     const cluster = this.#cluster;
     const retries = new Retries(cluster, this.#limit);
     for (;;) {
@@ -136,7 +136,7 @@ export class Attempt {
       this.#open.push(newest);
       this.#keepOpen(2);
       try {
-        if (await this.#supervise(newest, waitMs)) return { sent: newest.sent, value: await newest.answer };
+        if (await this.#supervise(newest, waitMs)) return { sent: newest.sent, value: await newest.response };
       } catch (error) {
         // This request was never sent, so the one before it must keep the place in the queue.
         if (error instanceof LookupFailure) this.#open.pop();
@@ -147,18 +147,18 @@ export class Attempt {
   }
 
   /** Returns true when the request has ended, and false when it must be replaced. */
-  async #supervise({ node, sent, answer }: Try<Granted>, waitMs: number): Promise<boolean> {
+  async #supervise({ node, sent, response }: Try<Granted>, waitMs: number): Promise<boolean> {
     const { clock, settings } = this.#cluster;
     const signal = this.#signal;
     const successorDue = waitMs > settings.longPollMs ? sent + settings.longPollMs : Infinity;
     while (clock() < sent + waitMs) {
-      if (await this.#cluster.awaitOrProbe(node, answer, Math.min(successorDue, sent + waitMs), signal)) return true;
+      if (await this.#cluster.awaitOrProbe(node, response, Math.min(successorDue, sent + waitMs), signal)) return true;
       this.#hadContact = true;
       this.#failingSince = undefined;
       if (clock() >= sent + OVERLAP_MS) this.#keepOpen(1);
       if (clock() >= successorDue) return false;
     }
-    if (await wait(clock, { until: Math.min(clock() + this.#tryMs, this.#limit), or: answer, signal })) return true;
+    if (await wait(clock, { until: Math.min(clock() + this.#tryMs, this.#limit), or: response, signal })) return true;
     // The cluster may be merely slow.
     this.#tryMs = Math.min(this.#tryMs * 2, SILENCE_MAX_MS);
     throw new Failure("no response in time");

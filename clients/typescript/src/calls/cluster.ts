@@ -26,7 +26,7 @@ export interface Settings {
 }
 
 /** A response, with the time when its request was sent. */
-export interface Answered<T> {
+export interface CallResult<T> {
   readonly sent: number;
   readonly value: T;
 }
@@ -36,7 +36,7 @@ export interface Try<T> {
   readonly node: number;
   readonly sent: number;
   /** Rejects with `RefusedError` or `Failure`. */
-  readonly answer: Promise<T>;
+  readonly response: Promise<T>;
   hangUp(): void;
 }
 
@@ -56,7 +56,7 @@ export class Cluster {
   }
 
   /** Throws `RefusedError` or `UnreachableError`. */
-  call<T>(call: Call<T>, signal?: AbortSignal, retries = new Retries(this)): Promise<Answered<T>> {
+  call<T>(call: Call<T>, signal?: AbortSignal, retries = new Retries(this)): Promise<CallResult<T>> {
     return this.withPermit(call.purpose ?? "other", retries.until, signal, () => this.#repeat(call, signal, retries));
   }
 
@@ -64,18 +64,18 @@ export class Cluster {
     purpose: Purpose,
     until: number,
     signal: AbortSignal | undefined,
-    call: () => Promise<Answered<T>>,
-  ): Promise<Answered<T>> {
-    const answered = await this.limits.calls[purpose].run(until, signal, call);
-    if (!answered) throw new UnreachableError("this client has too many requests in flight");
-    return answered;
+    call: () => Promise<CallResult<T>>,
+  ): Promise<CallResult<T>> {
+    const result = await this.limits.calls[purpose].run(until, signal, call);
+    if (!result) throw new UnreachableError("this client has too many requests in flight");
+    return result;
   }
 
   /**
    * Tries the next node if one has not responded within part of the remaining time. The earlier request stays open and
    * the first response wins, because the cluster may just be slow.
    */
-  async #repeat<T>(call: Call<T>, signal: AbortSignal | undefined, retries: Retries): Promise<Answered<T>> {
+  async #repeat<T>(call: Call<T>, signal: AbortSignal | undefined, retries: Retries): Promise<CallResult<T>> {
     const open = new Set<Try<T>>();
     const finish = (it: Try<T>) => {
       it.hangUp();
@@ -88,11 +88,11 @@ export class Cluster {
         open.add(newest);
         let until = this.clock() + retries.share(TRY_MS);
         while (open.size > 0) {
-          const first = Promise.race([...open].map((it) => whenSettled(it.answer, it)));
+          const first = Promise.race([...open].map((it) => whenSettled(it.response, it)));
           if (!(await wait(this.clock, { until, or: first, signal }))) break;
           const ended = await first;
           try {
-            const value = await ended.answer;
+            const value = await ended.response;
             this.node = ended.node;
             return { sent: ended.sent, value };
           } catch (error) {
@@ -115,11 +115,11 @@ export class Cluster {
   send<T>(node: number, call: Call<T>, { began }: Retries): Try<T> {
     const request = new AbortController();
     const sent = this.clock();
-    const answer = this.transport
+    const response = this.transport
       .send(node, { ...call, callBegan: began }, request.signal)
       .then((reply) => readReply(reply, call.read));
-    answer.catch(() => {});
-    return { node, sent, answer, hangUp: () => request.abort() };
+    response.catch(() => {});
+    return { node, sent, response, hangUp: () => request.abort() };
   }
 
   /** Fails over to the next node, unless another call already has. */
@@ -131,13 +131,13 @@ export class Cluster {
    * Waits briefly for the response to a long poll, and returns whether it arrived. If it did not, checks the node's
    * readiness and throws `Failure` if the node is not ready.
    */
-  async awaitOrProbe(node: number, answer: Promise<unknown>, until: number, signal: AbortSignal): Promise<boolean> {
+  async awaitOrProbe(node: number, response: Promise<unknown>, until: number, signal: AbortSignal): Promise<boolean> {
     const { clock } = this;
-    if (await wait(clock, { until: Math.min(clock() + PROBE_EVERY_MS, until), or: answer, signal })) return true;
-    const first = Promise.race([whenSettled(answer, "answer"), this.#probe(node)]);
+    if (await wait(clock, { until: Math.min(clock() + PROBE_EVERY_MS, until), or: response, signal })) return true;
+    const first = Promise.race([whenSettled(response, "response"), this.#probe(node)]);
     await wait(clock, { until: Infinity, or: first, signal });
     if (!(await first)) throw new Failure("the node is not ready");
-    return (await first) === "answer";
+    return (await first) === "response";
   }
 
   /** All waiters at a node share one request. */
@@ -156,9 +156,9 @@ export class Cluster {
     const serves = this.transport
       .send(node, { path: "/readyz", isProbe: true }, request.signal)
       .then(({ status }) => status < 500);
-    const isAnswered = await wait(this.clock, { until: this.clock() + TRY_MS, or: serves });
+    const hasResponded = await wait(this.clock, { until: this.clock() + TRY_MS, or: serves });
     request.abort();
-    return isAnswered && serves.catch(() => false);
+    return hasResponded && serves.catch(() => false);
   }
 }
 

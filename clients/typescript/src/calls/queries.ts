@@ -1,17 +1,19 @@
 /** The requests that only read. */
 
 import { type Call, type Fields, isObject, namedPath, withQuery } from "../http/wire.js";
-import type { Leader, LockInfo, LockList } from "../model/answers.js";
 import { inRange } from "../model/arguments.js";
 import type { ListOptions } from "../model/options.js";
+import type { Leader, LockInfo, LockList } from "../model/responses.js";
 
 export function getLock(name: string): Call<LockInfo> {
   return { path: namedPath("locks", name), read: readLock };
 }
 
 export function listLocks(prefix: string, { after, limit }: ListOptions): Call<LockList> {
-  const read = (answer: Fields) =>
-    Array.isArray(answer.locks) ? ({ ...answer, locks: answer.locks.map(readLock) } as unknown as LockList) : undefined;
+  const read = (response: Fields) =>
+    Array.isArray(response.locks)
+      ? ({ ...response, locks: response.locks.map(readLock) } as unknown as LockList)
+      : undefined;
   return { path: withQuery("/v1/locks", { prefix, after, limit }), read };
 }
 
@@ -30,8 +32,8 @@ export function getElection(name: string): Call<{ leader: Leader | null; seq: nu
   };
 }
 
-function readLock(answer: Fields): LockInfo | undefined {
-  if (!Array.isArray(answer?.holders)) return undefined;
-  const holders = answer.holders.filter(isObject).map((holder) => ({ slots: [], ...holder }));
-  return { ...answer, holders } as unknown as LockInfo;
+function readLock(response: Fields): LockInfo | undefined {
+  if (!Array.isArray(response?.holders)) return undefined;
+  const holders = response.holders.filter(isObject).map((holder) => ({ slots: [], ...holder }));
+  return { ...response, holders } as unknown as LockInfo;
 }

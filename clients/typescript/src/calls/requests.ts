@@ -50,7 +50,7 @@ export class Requests {
       path: this.#path(kind === "session" ? "end" : "release"),
       purpose: "release",
       body: { token: this.token, names: this.#names(), done: (done && kind !== "many") || undefined },
-      read: (answer) => answer.released === true || answer.ended === true || undefined,
+      read: (response) => response.released === true || response.ended === true || undefined,
     };
   }
 
@@ -64,7 +64,7 @@ export class Requests {
     return {
       path: namedPath("elections", this.target.claims[0]?.name ?? "", action),
       body: { ...fields, token: this.token },
-      read: (answer) => typeof answer.fence === "number" || undefined,
+      read: (response) => typeof response.fence === "number" || undefined,
     };
   }
 
@@ -79,16 +79,16 @@ export class Requests {
   }
 
   #granting(path: string, fields: Fields): Call<Granted> {
-    return { path, body: { ...fields, token: this.token }, read: (answer) => this.#readGrant(answer) };
+    return { path, body: { ...fields, token: this.token }, read: (response) => this.#readGrant(response) };
   }
 
   /** Rejects what only looks like our grant, such as a cached response to another client. */
-  #readGrant(answer: Fields): Granted | undefined {
+  #readGrant(response: Fields): Granted | undefined {
     const { kind, claims, fields } = this.target;
-    const { token, ttlMs, maxLeftMs, id } = answer;
+    const { token, ttlMs, maxLeftMs, id } = response;
     if (token !== this.token || typeof ttlMs !== "number") return undefined;
     if (kind === "session" && typeof id !== "string") return undefined;
-    const listed = kind === "many" ? objects(answer.grants) : [answer];
+    const listed = kind === "many" ? objects(response.grants) : [response];
     const grants: Grant[] = [];
     for (const { name } of claims) {
       const { fence, slots } = listed.find((it) => it.name === name) ?? {};
@@ -100,7 +100,7 @@ export class Requests {
       maxLeftMs: typeof maxLeftMs === "number" ? maxLeftMs : Infinity,
       grants,
       sessionId: typeof id === "string" ? id : "",
-      forced: objects(answer.forced).map((it) => it.fence),
+      forced: objects(response.forced).map((it) => it.fence),
     };
   }
 }

@@ -1,7 +1,7 @@
 /** The stream of events. It continues at another node after the last whole event. */
 
-import { ANSWER_LENGTH_MAX, Failure, parseObject, type Reply, readReply, withQuery } from "../http/wire.js";
-import type { LockEvent, ResetEvent } from "../model/answers.js";
+import { Failure, parseObject, RESPONSE_LENGTH_MAX, type Reply, readReply, withQuery } from "../http/wire.js";
+import type { LockEvent, ResetEvent } from "../model/responses.js";
 import { childController } from "../time/wait.js";
 import { type Cluster, Retries, TIMEOUTS_AFTER_CONTACT } from "./cluster.js";
 
@@ -71,7 +71,7 @@ export async function* parseMessages({ text }: Pick<Reply, "text">): AsyncGenera
   for await (const chunk of text) {
     const lines = (rest + chunk).split(/\r?\n/);
     rest = lines.pop() ?? "";
-    if (rest.length + message.data.length > ANSWER_LENGTH_MAX) throw new Failure("an event is too large");
+    if (rest.length + message.data.length > RESPONSE_LENGTH_MAX) throw new Failure("an event is too large");
     for (const line of lines) {
       if (line.startsWith("id:")) message.id = line.slice(3).trim();
       if (line.startsWith("data:")) message.data += `${line.slice(5)}\n`;

@@ -24,6 +24,6 @@ export function noteListener(lease: Lease): void {
 }
 
 /** Records that the caller may have seen a stop signal from these holds, or that the client is closed. */
-export function noteAnswer(...leases: Lease[]): void {
+export function noteStatusCheck(...leases: Lease[]): void {
   for (const it of [...leases, ...leasesInScope()]) it.canSeeSignal ||= it.signal.aborted;
 }

@@ -2,11 +2,11 @@
 
 import type { Requests } from "../calls/requests.js";
 import { type Call, lossOf } from "../http/wire.js";
-import type { Json } from "../model/answers.js";
 import { checkKeys, copyJson } from "../model/arguments.js";
 import { LockLostError, RefusedError, UnreachableError } from "../model/errors.js";
 import type { Grant, Held, Leadership, Renewing, Session } from "../model/held.js";
-import { noteAnswer, noteListener } from "./completion.js";
+import type { Json } from "../model/responses.js";
+import { noteListener, noteStatusCheck } from "./completion.js";
 import type { Lease } from "./lease.js";
 import { enterScope } from "./parties.js";
 import { writeTicket } from "./ticket.js";
@@ -47,7 +47,7 @@ export class Handle implements Renewing {
 
   get isHeld(): boolean {
     if (this.#lease.isHeld()) return true;
-    noteAnswer(this.#lease);
+    noteStatusCheck(this.#lease);
     return false;
   }
 
@@ -58,7 +58,7 @@ export class Handle implements Renewing {
   check(): void {
     this.requireHeld();
     const { signal } = this.#lease;
-    if (signal.aborted) noteAnswer(this.#lease);
+    if (signal.aborted) noteStatusCheck(this.#lease);
     signal.throwIfAborted();
   }
 
@@ -80,7 +80,7 @@ export class Handle implements Renewing {
     try {
       await this.#ending;
     } catch (error) {
-      noteAnswer();
+      noteStatusCheck();
       if (error instanceof LockLostError) this.#hasThrownLoss = true;
       else this.#ending = undefined;
       throw error;

@@ -6,7 +6,7 @@
  * it is final, even if a renewal succeeds later.
  */
 
-import { type Answered, type Cluster, Retries } from "../calls/cluster.js";
+import { type CallResult, type Cluster, Retries } from "../calls/cluster.js";
 import type { Granted, Requests } from "../calls/requests.js";
 import { labelOf } from "../calls/target.js";
 import { lossOf } from "../http/wire.js";
@@ -45,7 +45,7 @@ export class Lease {
   constructor(
     readonly cluster: Cluster,
     readonly requests: Requests,
-    { sent, value }: Answered<Granted>,
+    { sent, value }: CallResult<Granted>,
     readonly session?: Lease,
   ) {
     this.#renewedAt = sent;

@@ -8,7 +8,7 @@ import { lossOf } from "../http/wire.js";
 import { HoldfastError, LockLostError, RefusedError, UnreachableError } from "../model/errors.js";
 import type { HoldOptions } from "../model/options.js";
 import { childController, wait } from "../time/wait.js";
-import { noteAnswer } from "./completion.js";
+import { noteStatusCheck } from "./completion.js";
 import { type CleanUp, leaseOf, SessionHandle } from "./handles.js";
 import { Lease } from "./lease.js";
 import { blockedByUnscoped, defaultOwner, isInsideWork, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
@@ -39,7 +39,7 @@ export class Registry {
       call.signal.throwIfAborted();
       return await this.#track(work(call.signal));
     } catch (error) {
-      if (this.closed.aborted) noteAnswer();
+      if (this.closed.aborted) noteStatusCheck();
       throw error;
     } finally {
       call.abort();
@@ -51,7 +51,7 @@ export class Registry {
     try {
       yield* stream;
     } catch (error) {
-      if (this.closed.aborted) noteAnswer();
+      if (this.closed.aborted) noteStatusCheck();
       throw error;
     }
   }
@@ -76,8 +76,8 @@ export class Registry {
             await refuseWaitForCommand(cluster, target, signal);
             this.#warnOfSuspiciousWait(target, signal);
           }
-          const answered = await attempt.run();
-          const lease = await this.#start(new Lease(cluster, attempt.requests, answered, session), signal, giveBack);
+          const result = await attempt.run();
+          const lease = await this.#start(new Lease(cluster, attempt.requests, result, session), signal, giveBack);
           if (options.forwardSignal && options.signal) lease.forward(options.signal);
           return lease;
         } catch (error) {
@@ -93,11 +93,11 @@ export class Registry {
 
   adopt(requests: Requests, cancel: AbortSignal | undefined): Promise<Lease> {
     return this.run([cancel], async (signal) => {
-      const answered = await this.cluster.call(requests.renew(), signal).catch((error: unknown) => {
+      const result = await this.cluster.call(requests.renew(), signal).catch((error: unknown) => {
         const loss = lossOf(error);
         throw loss ? new LockLostError(labelOf(requests.target), loss) : error;
       });
-      return this.#start(new Lease(this.cluster, requests, answered), signal);
+      return this.#start(new Lease(this.cluster, requests, result), signal);
     });
   }
 
@@ -143,9 +143,9 @@ export class Registry {
 
   async #openSession(target: Target, signal: AbortSignal, onEnd?: () => void): Promise<Lease> {
     const requests = new Requests(target);
-    const answered = await this.cluster.call(requests.acquire(0), signal);
-    requests.sessionId = answered.value.sessionId;
-    return this.#start(new Lease(this.cluster, requests, answered), signal, onEnd);
+    const result = await this.cluster.call(requests.acquire(0), signal);
+    requests.sessionId = result.value.sessionId;
+    return this.#start(new Lease(this.cluster, requests, result), signal, onEnd);
   }
 
   async #start(lease: Lease, signal: AbortSignal, onEnd?: () => void): Promise<Lease> {

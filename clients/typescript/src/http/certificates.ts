@@ -20,9 +20,9 @@ export class Certificates {
   readonly #files: Files | undefined;
   readonly #own: X509Certificate[] = [];
 
-  static files(folder: string | undefined): Files | undefined {
-    if (!folder) return undefined;
-    const at = (name: string) => resolve(folder, name);
+  static files(directory: string | undefined): Files | undefined {
+    if (!directory) return undefined;
+    const at = (name: string) => resolve(directory, name);
     return { ca: at("ca.crt"), certificate: at("tls.crt"), key: at("tls.key"), revoked: at("revoked.crl") };
   }
 

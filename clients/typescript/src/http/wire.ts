@@ -31,7 +31,7 @@ export interface Request {
 
 /** A request whose success `read` understands. It returns undefined for a response that is not the expected one. */
 export interface Call<T> extends Request {
-  read(answer: Fields): T | undefined;
+  read(response: Fields): T | undefined;
 }
 
 export interface Reply {
@@ -72,7 +72,7 @@ export class Failure extends Error {
 /** The request was not sent, because the endpoint's host name has not been resolved. */
 export class LookupFailure extends Failure {}
 
-export const ANSWER_LENGTH_MAX = 64 << 20;
+export const RESPONSE_LENGTH_MAX = 64 << 20;
 
 const REFUSALS = new Map<string, typeof RefusedError>([
   ["tls_failed", AccessDeniedError],
@@ -113,21 +113,21 @@ export async function readReply<T>({ status, text, mayBeOtherCluster }: Reply, r
   let body = "";
   for await (const chunk of text) {
     body += chunk;
-    if (body.length > ANSWER_LENGTH_MAX) throw new Failure("the response is too large");
+    if (body.length > RESPONSE_LENGTH_MAX) throw new Failure("the response is too large");
   }
-  const answer = parseObject(body);
-  const success = status === 200 && answer ? read(answer) : undefined;
+  const response = parseObject(body);
+  const success = status === 200 && response ? read(response) : undefined;
   if (success !== undefined) return success;
   const isTemporary = status >= 500 || status === 408 || status === 429;
-  if (status === 200 || typeof answer?.code !== "string") {
+  if (status === 200 || typeof response?.code !== "string") {
     throw new Failure(`not a valid Holdfast response: HTTP status ${status}`, isTemporary ? "temporary" : "foreign");
   }
-  const message = `${answer.detail ?? "Refused."} (${answer.code})`;
-  if (isTemporary) throw new Failure(message, "temporary", Number(answer.retryAfterMs) || 0);
-  if (mayBeOtherCluster && !PROOF_OF_CLUSTER.includes(answer.code)) {
+  const message = `${response.detail ?? "Refused."} (${response.code})`;
+  if (isTemporary) throw new Failure(message, "temporary", Number(response.retryAfterMs) || 0);
+  if (mayBeOtherCluster && !PROOF_OF_CLUSTER.includes(response.code)) {
     throw new Failure(`the last known address may now belong to another cluster: ${message}`);
   }
-  throw refusal(message, answer as Problem);
+  throw refusal(message, response as Problem);
 }
 
 /** Parses a JSON object, with its keys in camel case. */

@@ -1,6 +1,6 @@
 /** The errors of the client. A wrong argument is a `TypeError` or a `RangeError` instead. */
 
-import type { Blocker } from "./answers.js";
+import type { Blocker } from "./responses.js";
 
 /** The body of an error response, with keys in camel case. */
 export interface Problem {

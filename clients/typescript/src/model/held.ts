@@ -2,8 +2,8 @@
 
 /** The handles for held locks, leaderships and sessions. */
 
-import type { Json } from "./answers.js";
 import type { LockLostError } from "./errors.js";
+import type { Json } from "./responses.js";
 
 /** A lease that renews itself until it is released or lost. */
 export interface Renewing extends AsyncDisposable {

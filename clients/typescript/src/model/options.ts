@@ -1,7 +1,7 @@
 /** The options of the client and its calls. Durations are milliseconds. */
 
-import type { Json, Metadata } from "./answers.js";
 import type { Session } from "./held.js";
+import type { Json, Metadata } from "./responses.js";
 
 export interface ClientOptions {
   /** All nodes, as an array or a comma-separated string. Default: `HOLDFAST_ENDPOINTS`, or `127.0.0.1:7101`. */

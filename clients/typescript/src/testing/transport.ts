@@ -30,14 +30,14 @@ export class MemoryTransport implements Transport {
       return { status: 200, headers, text: this.#stream(query, since, signal) };
     }
     this.table.grantNext();
-    const answer = await this.#answer(route, query, body, signal);
+    const response = await this.#respond(route, query, body, signal);
     this.table.grantNext();
-    return { status: answer.code ? 409 : 200, headers: {}, text: [JSON.stringify(answer)] };
+    return { status: response.code ? 409 : 200, headers: {}, text: [JSON.stringify(response)] };
   }
 
   close(): void {}
 
-  #answer(route: string, query: URLSearchParams, body: Fields, signal: AbortSignal): Fields | Promise<Fields> {
+  #respond(route: string, query: URLSearchParams, body: Fields, signal: AbortSignal): Fields | Promise<Fields> {
     const { table } = this;
     const [, , collection, segment = "", action = ""] = route.split("/");
     const name = query.get("name") ?? decodeURIComponent(segment);

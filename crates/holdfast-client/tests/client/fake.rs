@@ -65,7 +65,7 @@ pub(crate) enum Reply {
     Redirect(String),
     /// Never responds.
     Hang,
-    /// The connection is closed without an answer.
+    /// The connection is closed without a response.
     HangUp,
 }
 

@@ -1,4 +1,4 @@
-//! Hold options, and how the client handles their answers.
+//! Hold options, and how the client handles their responses.
 
 use std::time::{Duration, Instant};
 

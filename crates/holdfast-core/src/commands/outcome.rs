@@ -113,7 +113,7 @@ impl CommandOutput {
         }
     }
 
-    /// Completes a decoded answer with the result of [`CommandOutput::slots`].
+    /// Completes a decoded output with the result of [`CommandOutput::slots`].
     #[must_use]
     pub fn with_slots(mut self, mut slots: Vec<(Fence, Slots)>) -> Self {
         match &mut self {

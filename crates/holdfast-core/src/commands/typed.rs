@@ -36,11 +36,11 @@ pub trait Command: Send {
     /// Converts the command to its log representation.
     fn into_op(self) -> Op;
 
-    /// Extracts the reply. Returns `None` if this command cannot produce the given answer.
+    /// Extracts the reply. Returns `None` if this command cannot produce the given output.
     fn reply(output: CommandOutput) -> Option<Self::Output>;
 }
 
-/// Declares a command: its fields, its `Op`, and how each of its answers becomes the reply.
+/// Declares a command: its fields, its `Op`, and how each of its outputs becomes the reply.
 macro_rules! command {
     (
         $(#[$doc:meta])* $name:ident { $($field:ident: $type:ty),* } -> $reply:ty;

@@ -72,7 +72,7 @@ impl LockTable {
         self.set_deadline(Some(deadline), ticket, name);
     }
 
-    /// The answer to a release.
+    /// The response to a release.
     pub(crate) fn released(
         &self,
         name: &LockName,

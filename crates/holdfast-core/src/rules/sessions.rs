@@ -52,7 +52,7 @@ impl LockTable {
         Ok(self.session_output(session.id))
     }
 
-    /// Ends a session. A repeated call gets the same answer.
+    /// Ends a session. A repeated call gets the same response.
     pub(crate) fn end_session(&mut self, session: &SessionRef) -> Outcome {
         match (self.check_session(session), self.sessions.ended(session.id, self.now)) {
             (Err(Rejection::SessionExpired), Some(ended)) if ended.cause == Cause::SessionEnded => {

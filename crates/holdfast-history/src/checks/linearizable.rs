@@ -3,7 +3,7 @@
 //! [`spans`] checks locks with several holders. An exclusive lock passes through a fixed sequence of states, which the
 //! fences give: free, held with the first fence, free, held with the second, and so on. Only the times of the
 //! transitions are unknown. A hold starts after its acquire, and lasts for its lease unless it may have been released.
-//! Each answer shows one state at some moment of its call.
+//! Each response shows one state at some moment of its call.
 //!
 //! So a greedy walk needs no backtracking. It advances only when a call ends whose state it has not reached, and only
 //! that far. Advancing late is never wrong: the walk can still pass through all later states in one instant.

@@ -1,6 +1,6 @@
 //! Calls are idempotent: attempts and fences map one to one, and a repeated release succeeds again.
 //!
-//! A tombstone lasts at least 60 s. Later answers are not checked.
+//! A tombstone lasts at least 60 s. Later responses are not checked.
 
 use std::collections::HashMap;
 

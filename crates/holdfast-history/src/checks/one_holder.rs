@@ -1,7 +1,7 @@
 //! Clients that may believe they hold a lock are compatible: one exclusive holder, shared holders, or permits within
 //! the limit.
 //!
-//! A client may believe so from the moment it has the answer until its TTL after it *sent* the request, or until it asks
+//! A client may believe so from the moment it has the response until its TTL after it *sent* the request, or until it asks
 //! for the release.
 
 use std::collections::BTreeMap;

@@ -153,7 +153,7 @@ fn queued_until(call: &Operation, clock: Clock) -> Option<QueuedUntil> {
 /// All granted attempts, sorted by their first acquire.
 struct Newcomers<'a, 'b> {
     by_asking: Vec<(&'b Hold<'a>, &'a Operation)>,
-    /// The lowest fence and the earliest answer of each suffix of the list.
+    /// The lowest fence and the earliest response of each suffix of the list.
     best_since: Vec<(u64, u64)>,
     calls: HashMap<u64, &'a Operation>,
 }

@@ -1,6 +1,6 @@
 //! A hold has one slot for each permit, below its limit. It keeps them, and no concurrent hold has one of them.
 //!
-//! An answer without slots says nothing about them: older clusters have none, and a client may not record them.
+//! A response without slots says nothing about them: older clusters have none, and a client may not record them.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,7 +12,7 @@ use crate::verdict::{Check, Violation};
 
 pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     let mut violations = Vec::new();
-    // For each fence, the first answer that shows its slots.
+    // For each fence, the first response that shows its slots.
     let mut known: BTreeMap<u64, (&[u32], &Operation)> = BTreeMap::new();
     for operation in &lock.operations {
         let seen = slots_seen(operation);
@@ -50,7 +50,7 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     violations
 }
 
-/// The fences whose slots an answer shows.
+/// The fences whose slots a response shows.
 fn slots_seen(operation: &Operation) -> Vec<(u64, &[u32])> {
     let mut seen: Vec<(u64, &[u32])> = match &operation.outcome {
         Outcome::Ok(Success::Granted { fence, slots, .. }) => vec![(*fence, slots)],

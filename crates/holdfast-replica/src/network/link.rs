@@ -266,7 +266,7 @@ pub(super) struct PendingCall {
 }
 
 impl PendingCall {
-    /// Waits for the answer until the deadline. A request that is still queued then is never sent.
+    /// Waits for the response until the deadline. A request that is still queued then is never sent.
     pub(super) async fn response(mut self, deadline: Instant) -> Result<Bytes, CallError> {
         if let Ok(response) = timeout_at(deadline, &mut self.response).await {
             return response

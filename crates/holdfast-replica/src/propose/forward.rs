@@ -144,7 +144,7 @@ fn reply_within(left: &mut usize, outcome: Outcome) -> Forwarded {
     }
 }
 
-/// Whether the caller handles this answer differently if the command was proposed more than once.
+/// Whether the caller handles this response differently if the command was proposed more than once.
 fn depends_on_repetition(response: &CommandOutput) -> bool {
     response.is_duplicate() || matches!(response, CommandOutput::Queued { .. })
 }

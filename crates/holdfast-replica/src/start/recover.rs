@@ -63,9 +63,9 @@ impl Recovery {
     pub async fn carry_out(self) -> Result<Recovered, RecoverError> {
         let directory = self.survivor.directory.clone();
         let io = |source| RecoverError::Io { directory: directory.clone(), source };
-        let subfolder =
+        let subdirectory =
             || Ok(Arc::new(DirectoryDisk::open(&switch::begin(&directory).map_err(io)?)?) as Arc<dyn Disk>);
-        let recovered = self.survivor.recover::<TokioRuntime>(wall_clock(), subfolder).await?;
+        let recovered = self.survivor.recover::<TokioRuntime>(wall_clock(), subdirectory).await?;
         switch::commit(&directory).map_err(io)?;
         finish(&directory).map_err(io)?;
         drop(self.disk);

@@ -33,7 +33,7 @@ async fn unread_listener() -> (TcpListener, PeerAddress) {
     (listener, PeerAddress { node: 1, addr })
 }
 
-/// Calls until there is an answer. Calls fail immediately while the transport waits to reconnect.
+/// Calls until there is a response. Calls fail immediately while the transport waits to reconnect.
 async fn call_until_response(transport: &TcpTransport, to: &PeerAddress) {
     let trying = async {
         while call(transport, to, "again").await.is_err() {

@@ -23,13 +23,13 @@ function openEnding(kind, target) {
 
 /** Repeats the request until no holds remain. Returns the last response, with the counts of all responses added up. */
 async function send({ path, query, body }, before = {}) {
-  const answer = await (await request(path, query, AbortSignal.timeout(TIMEOUT_MS), body)).json();
+  const response = await (await request(path, query, AbortSignal.timeout(TIMEOUT_MS), body)).json();
   const total = {
-    ...answer,
-    released: answer.released + (before.released ?? 0),
-    left: answer.left + (before.left ?? 0),
+    ...response,
+    released: response.released + (before.released ?? 0),
+    left: response.left + (before.left ?? 0),
   };
-  return answer.remaining > 0 ? send({ path, query, body }, total) : total;
+  return response.remaining > 0 ? send({ path, query, body }, total) : total;
 }
 
 export async function submitEnding() {
@@ -40,9 +40,9 @@ export async function submitEnding() {
   ending.isSending = true;
   render();
   try {
-    const answer = await send(call);
+    const response = await send(call);
     if (state.ending !== ending) return;
-    state.outcome = ENDINGS[ending.kind].outcome(ending, answer);
+    state.outcome = ENDINGS[ending.kind].outcome(ending, response);
     byId('end').close();
     byId('detail').focus();
     announce(state.outcome);

@@ -51,7 +51,7 @@ function noteNodes(cluster, pageUrls) {
 }
 
 function noteStatus(status) {
-  if (status.access_revision > state.rights.revision) throw RECONNECT;
+  if (status.access_revision > state.permissions.revision) throw RECONNECT;
   if (status.cluster.leader_id === null) {
     // The first status of a stream can be a second older than the read before it.
     if (state.status) throw RECONNECT;
@@ -142,7 +142,7 @@ async function streamEvents(controller) {
 
 /** Moves the scope to a readable pattern that covers the name, or else to any readable one. Returns whether it moved. */
 export function moveScope(name) {
-  const read = state.rights?.read ?? [];
+  const read = state.permissions?.read ?? [];
   const candidates = read.includes('*') ? ['*'] : [...read.filter((pattern) => pattern === state.scope), ...read];
   const scope = candidates.find((pattern) => name && matches(pattern, name)) ?? candidates[0] ?? state.scope;
   const hasMoved = scope !== state.scope;
@@ -153,9 +153,9 @@ export function moveScope(name) {
 /** Follows the node in use until it fails. */
 async function followNode(controller) {
   const { signal } = controller;
-  state.rights = await get('/v1/whoami', {}, signal);
+  state.permissions = await get('/v1/whoami', {}, signal);
   state.status = null;
-  if (state.rights.known) {
+  if (state.permissions.known) {
     const cluster = await get('/v1/cluster', {}, signal);
     noteNodes(cluster);
     if (cluster.leader_id === null) await leaveLeaderless(cluster, signal);

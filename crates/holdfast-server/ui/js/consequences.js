@@ -111,7 +111,7 @@ export function ownerConsequences(owner, seen, current) {
     connectionWords(seen),
     `A holder that is still running finds out when it renews or releases. ${UNAWARE}`,
     'Its sessions stay open, and it may acquire locks again.',
-    !state.rights.operate.includes('*') && 'Locks for which you do not have the operate permission are skipped.',
+    !state.permissions.operate.includes('*') && 'Locks for which you do not have the operate permission are skipped.',
     seen.max_fence && `Only holds up to fence ${seen.max_fence} end. A newer hold is not affected.`,
   ];
 }

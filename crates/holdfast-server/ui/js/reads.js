@@ -40,8 +40,8 @@ async function readDetail({ lock: name, session, owner }, signal) {
 /** Timestamps a response. An error that every node would return is shown instead of causing a failover. */
 async function stamped(reading) {
   try {
-    const answer = await reading;
-    return { ...answer, at: now() - (answer.age_ms ?? 0) };
+    const response = await reading;
+    return { ...response, at: now() - (response.age_ms ?? 0) };
   } catch (error) {
     if (![400, 403, 404].includes(error.status)) throw error;
     return { refusal: error.message };
@@ -63,14 +63,14 @@ const READS = {
 export async function readAll(signal) {
   const asked = reads.requests;
   const [field, read] = READS[state.page] ?? [];
-  const [{ nodes }, answer] = await Promise.all([
+  const [{ nodes }, response] = await Promise.all([
     stamped(get('/v1/cluster/nodes', {}, signal)),
     read && stamped(read(signal)),
   ]);
   state.reports = nodes ?? [];
   // The user may have asked for something else meanwhile.
   if (asked !== reads.requests) reads.isHistoryOld = true;
-  else if (field) state[field] = answer;
+  else if (field) state[field] = response;
   render();
 }
 

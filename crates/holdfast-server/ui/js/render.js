@@ -16,9 +16,9 @@ import { filtersView, listView, pagesView, treeView } from './views/table.js';
 
 /** A view of one response in `state`, which may be missing or an error. */
 const of = (field, view) => () => {
-  const answer = state[field];
-  if (answer?.refusal) return quiet(foreign(answer.refusal));
-  return answer ? view(answer, elapsed(answer)) : quiet('Loading…');
+  const response = state[field];
+  if (response?.refusal) return quiet(foreign(response.refusal));
+  return response ? view(response, elapsed(response)) : quiet('Loading…');
 };
 
 /** The view of each element, by its id. Only those of the page that is shown are drawn. */
@@ -68,9 +68,9 @@ export function render() {
   show('freshness', freshnessView());
   show('caller', callerView());
   show('problems', problemsView());
-  byId('sign-in').hidden = !(state.isSigningIn || (state.rights && !mayRead()));
+  byId('sign-in').hidden = !(state.isSigningIn || (state.permissions && !mayRead()));
   byId('certificate-help').hidden = location.protocol !== 'https:';
-  byId('first-policy-help').hidden = state.rights?.revision !== 0;
+  byId('first-policy-help').hidden = state.permissions?.revision !== 0;
   for (const id of ['pages', 'board']) byId(id).hidden = !mayRead();
   byId('board').classList.toggle('stale', !isLive() && state.failure !== null);
   renderPage();

@@ -52,7 +52,7 @@ export const unixMsOf = (at) => Date.now() - (now() - at);
 
 /** What was read from the API. It is dropped when the caller changes. */
 export const noData = () => ({
-  rights: null,
+  permissions: null,
   cluster: null,
   status: null,
   lag: new Map(),
@@ -100,8 +100,8 @@ export const state = {
 
 export const matches = (pattern, name) =>
   pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
-export const mayOperate = (name) => state.rights?.operate.some((pattern) => matches(pattern, name));
-export const mayRead = () => state.rights?.read.length > 0;
+export const mayOperate = (name) => state.permissions?.operate.some((pattern) => matches(pattern, name));
+export const mayRead = () => state.permissions?.read.length > 0;
 export const isNarrowed = () => Boolean(state.find || state.prefix);
 /** How far back an overview's refusals and losses are complete. For all locks they are counted without their names. */
 export const countedMs = ({ restricted, covers_ms: byLockMs, timeline }) =>
@@ -111,4 +111,4 @@ export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS
 export const isUnreachable = () => !state.isStreaming && state.failure !== null && now() - state.heardAt > TIMEOUT_MS;
 
 /** The time to add to the durations in a response. It stops advancing while the console is not live. */
-export const elapsed = (answer) => Math.max(0, (state.currentAt ?? 0) - answer.at);
+export const elapsed = (response) => Math.max(0, (state.currentAt ?? 0) - response.at);

@@ -69,7 +69,7 @@ impl LockMetrics {
     }
 }
 
-/// An acquire in flight. If it is dropped without an answer, the client has disconnected.
+/// An acquire in flight. If it is dropped without a response, the client has disconnected.
 #[derive(Debug)]
 pub(crate) struct AcquireCounter {
     acquires: Arc<[AtomicU64; OUTCOMES]>,

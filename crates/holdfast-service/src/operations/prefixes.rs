@@ -28,7 +28,7 @@ impl Service {
         .await
     }
 
-    /// Replaces the prefixes. The answer is read after the change, so its fence is at least the last one of every
+    /// Replaces the prefixes. The response is read after the change, so its fence is at least the last one of every
     /// name that the cluster has given up.
     pub async fn set_prefixes(
         &self,

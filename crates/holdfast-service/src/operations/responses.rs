@@ -1,4 +1,4 @@
-//! Converts the views of the lock table into the answers of `holdfast_api`.
+//! Converts the views of the lock table into the responses of `holdfast_api`.
 
 use std::time::{Duration, UNIX_EPOCH};
 

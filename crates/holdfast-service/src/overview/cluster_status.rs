@@ -1,4 +1,4 @@
-//! Converts the replica's view of the cluster into the answer of `holdfast_api`.
+//! Converts the replica's view of the cluster into the response of `holdfast_api`.
 
 use holdfast_api::latest::{
     Cluster, ClusterHealth, Member, NodeReport, PlainCaller, ReadyWarning, Upgrade, VersionRange,

@@ -23,7 +23,7 @@ impl Pki {
         Issuer::signed_by(params, KeyPair::generate().unwrap(), &self.1).unwrap()
     }
 
-    /// A folder whose certificate is issued by the first intermediate CA, or else by the root.
+    /// A directory whose certificate is issued by the first intermediate CA, or else by the root.
     pub(super) fn directory(&self, name: &str, mut params: CertificateParams, above: &[&Issuer]) -> PathBuf {
         let (directory, key) = (self.0.path().join(name), KeyPair::generate().unwrap());
         params.distinguished_name.push(DnType::CommonName, name);

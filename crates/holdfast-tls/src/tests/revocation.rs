@@ -13,7 +13,7 @@ fn join(first: &Path, second: &Path, name: &str) -> Vec<u8> {
     [first, second].map(|directory| fs::read(directory.join(name)).unwrap()).concat()
 }
 
-/// A copy of a folder, which `holdfast certs` does not know of.
+/// A copy of a directory, which `holdfast certs` does not know of.
 fn deployed(directory: &Path) -> TempDir {
     let copied = TempDir::new().unwrap();
     [CA_CRT, TLS_CRT, TLS_KEY, REVOKED_CRL].iter().for_each(|name| copy(directory, copied.path(), name));

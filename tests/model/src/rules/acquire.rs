@@ -103,7 +103,7 @@ impl Model {
         self.outcome_of(new)
     }
 
-    /// The answer for a live attempt.
+    /// The response for a live attempt.
     fn outcome_of(&mut self, new: &Acquire) -> Outcome {
         let at = self.find_live(&new.key).ok_or_else(|| self.quota_rejection(&new.key))?;
         if self.attempts[at].holds() {

@@ -171,7 +171,7 @@ impl Model {
         asked == known.iter().map(|at| self.attempts[*at].asked.key).collect::<Vec<_>>()
     }
 
-    /// The answer for a live attempt.
+    /// The response for a live attempt.
     fn many_outcome(&mut self, new: &AcquireMany) -> Outcome {
         let parts = self.live_parts(&new.key);
         let first = *parts.first().ok_or_else(|| self.quota_rejection(&new.items.first().place.key))?;

@@ -152,7 +152,7 @@ impl Invariants {
         }
     }
 
-    /// Renewals emit no events, so the new deadline comes from their answers.
+    /// Renewals emit no events, so the new deadline comes from their responses.
     fn follow_outcomes(&mut self, batch: &Batch, applied: &Applied, table: &LockTable) {
         let now = table.now();
         for (op, outcome) in batch.ops.iter().map(Op::without_caller).zip(&applied.outcomes) {

@@ -27,34 +27,34 @@ func openRedsync(s settings) steps {
 		redsync.WithTries(1000),
 		redsync.WithTimeoutFactor(s.timeout.Seconds()/s.ttl.Seconds()),
 	)
-	answer := func(done bool, err error) (bool, error) {
+	reply := func(done bool, err error) (bool, error) {
 		var taken *redsync.ErrTaken
 		return outcome(err, errors.As(err, &taken) || (err == nil && !done))
 	}
 	return steps{
-		"take":    func() (bool, error) { return answer(true, mutex.TryLock()) },
-		"wait":    func() (bool, error) { return answer(true, mutex.Lock()) },
-		"extend":  func() (bool, error) { return answer(mutex.Extend()) },
-		"release": func() (bool, error) { return answer(mutex.Unlock()) },
+		"take":    func() (bool, error) { return reply(true, mutex.TryLock()) },
+		"wait":    func() (bool, error) { return reply(true, mutex.Lock()) },
+		"extend":  func() (bool, error) { return reply(mutex.Extend()) },
+		"release": func() (bool, error) { return reply(mutex.Unlock()) },
 	}
 }
 
 func openRedislock(s settings) steps {
 	ctx := context.Background()
 	client := redislock.New(connectGoRedis(s))
-	answer := func(err error) (bool, error) {
+	reply := func(err error) (bool, error) {
 		return outcome(err, errors.Is(err, redislock.ErrNotObtained) || errors.Is(err, redislock.ErrLockNotHeld))
 	}
 	var held *redislock.Lock
 	obtain := func(retry redislock.RetryStrategy) (bool, error) {
 		var err error
 		held, err = client.Obtain(ctx, s.name, s.ttl, &redislock.Options{RetryStrategy: retry})
-		return answer(err)
+		return reply(err)
 	}
 	return steps{
 		"take":    func() (bool, error) { return obtain(redislock.NoRetry()) },
 		"wait":    func() (bool, error) { return obtain(redislock.LinearBackoff(50 * time.Millisecond)) },
-		"extend":  func() (bool, error) { return answer(held.Refresh(ctx, s.ttl, nil)) },
-		"release": func() (bool, error) { return answer(held.Release(ctx)) },
+		"extend":  func() (bool, error) { return reply(held.Refresh(ctx, s.ttl, nil)) },
+		"release": func() (bool, error) { return reply(held.Release(ctx)) },
 	}
 }

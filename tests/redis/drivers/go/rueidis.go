@@ -26,13 +26,13 @@ func openRueidislock(s settings) steps {
 		TryNextAfter: min(s.timeout, 5*time.Second),
 	}))
 	var release context.CancelFunc
-	answer := func(_ context.Context, cancel context.CancelFunc, err error) (bool, error) {
+	reply := func(_ context.Context, cancel context.CancelFunc, err error) (bool, error) {
 		release = cancel
 		return outcome(err, errors.Is(err, rueidislock.ErrNotLocked))
 	}
 	return steps{
-		"take": func() (bool, error) { return answer(locker.TryWithContext(context.Background(), s.name)) },
-		"wait": func() (bool, error) { return answer(locker.WithContext(context.Background(), s.name)) },
+		"take": func() (bool, error) { return reply(locker.TryWithContext(context.Background(), s.name)) },
+		"wait": func() (bool, error) { return reply(locker.WithContext(context.Background(), s.name)) },
 		"release": func() (bool, error) {
 			release()
 			return true, nil

@@ -42,9 +42,9 @@ final class Driver {
     try (socket;
         var lines = new BufferedReader(new InputStreamReader(socket.getInputStream()));
         var client = new Client(lines.readLine().split(" "))) {
-      var answers = new PrintWriter(socket.getOutputStream(), true);
+      var replies = new PrintWriter(socket.getOutputStream(), true);
       var steps = open(client);
-      lines.lines().forEach(line -> answers.println(answer(steps.get(line))));
+      lines.lines().forEach(line -> replies.println(reply(steps.get(line))));
     } catch (IOException error) {
       throw new UncheckedIOException(error);
     }
@@ -61,7 +61,7 @@ final class Driver {
     };
   }
 
-  private static String answer(Step step) {
+  private static String reply(Step step) {
     try {
       return String.valueOf(step.run());
     } catch (Exception error) {

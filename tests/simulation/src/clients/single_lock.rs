@@ -71,7 +71,7 @@ impl Client {
                     let (acquired, delivery) = replica.acquire(wanted).await?;
                     delivery.delivered();
                     if matches!(acquired, WaitOutcome::Granted(_)) {
-                        triggers.reach(TriggerPoint::ClientTold, Place::at(node)); // The answer is about to be sent.
+                        triggers.reach(TriggerPoint::ClientTold, Place::at(node)); // The response is about to be sent.
                     }
                     Ok(acquired)
                 }

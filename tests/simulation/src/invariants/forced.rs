@@ -45,7 +45,7 @@ impl Model<'_> {
         self.violations.push(Violation::new(NAME, format!("entry {}: {what}", entry.index)));
     }
 
-    /// No answer confirms a hold that an earlier entry ended by force.
+    /// No response confirms a hold that an earlier entry ended by force.
     fn check_responses(&mut self, entry: &Entry) {
         for (op, outcome) in entry.ops.iter().zip(&entry.outcomes) {
             let granted: Vec<(&LockName, u64)> = match (op, outcome) {

@@ -176,7 +176,7 @@ impl Generator {
         })
     }
 
-    /// A time that is invalid, past, or far ahead. Those ahead are a day or more apart, so no answer depends on a clock.
+    /// A time that is invalid, past, or far ahead. Those ahead are a day or more apart, so no reply depends on a clock.
     fn time(&mut self, epoch_s: u64, units_per_s: u64) -> String {
         if self.random.random_ratio(1, 8) {
             return self.pick(&["0", "-1", "x", "-9223372036854775807"]).to_owned();

@@ -12,7 +12,7 @@ fn blocks(text: &str, language: &str) -> String {
     text.split(&format!("```{language}\n")).skip(1).map(|rest| rest.split("```").next().unwrap()).collect()
 }
 
-/// Runs a script in an empty folder. Returns its standard output and its standard error.
+/// Runs a script in an empty directory. Returns its standard output and its standard error.
 fn shell(script: &str, variables: &[(&str, &str)]) -> (String, String) {
     let directory = tempfile::tempdir().unwrap();
     let path = format!("{}:{}", holdfast().parent().unwrap().display(), std::env::var("PATH").unwrap());

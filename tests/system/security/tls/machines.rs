@@ -1,4 +1,4 @@
-//! A secured cluster whose nodes have their own copies of their folders, as on separate machines.
+//! A secured cluster whose nodes have their own copies of their directories, as on separate machines.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,9 +8,9 @@ use holdfast_tests::{Client, Cluster, Node, Setup};
 use super::{Certs, curl, https, shows};
 use crate::storage::backups::error_of;
 
-/// The files of a certificate folder.
+/// The files of a certificate directory.
 pub(super) const ALL_FILES: [&str; 4] = ["ca.crt", "revoked.crl", "tls.key", "tls.crt"];
-/// The folders that the machines have copies of.
+/// The directories that the machines have copies of.
 const DIRECTORIES: [&str; 4] = ["n1", "n2", "n3", "billing"];
 
 /// Three nodes, and the machine of the client `billing`.
@@ -48,7 +48,7 @@ impl Machines {
         self.cluster.nodes()
     }
 
-    /// A machine's copy of a folder.
+    /// A machine's copy of a directory.
     pub(super) fn directory(&self, name: &str) -> PathBuf {
         self.cluster.directory().join(name)
     }
@@ -58,21 +58,21 @@ impl Machines {
         Client::with_certificates(https(node), &self.directory("billing"))
     }
 
-    /// Copies files from a CA's folder to every machine.
+    /// Copies files from a CA's directory to every machine.
     pub(super) fn copy_files(&self, from: &str, files: &[&str]) {
         for name in DIRECTORIES {
             copy(&self.certs.path(from), files, &self.directory(name));
         }
     }
 
-    /// Copies each folder in `parent` to its machine.
+    /// Copies each directory in `parent` to its machine.
     pub(super) fn copy_directories(&self, parent: &str) {
         for name in DIRECTORIES {
             copy(&self.certs.path(parent).join(name), &ALL_FILES, &self.directory(name));
         }
     }
 
-    /// Saves the folders as they are now in `parent`.
+    /// Saves the directories as they are now in `parent`.
     pub(super) fn save_directories(&self, parent: &str) {
         for name in DIRECTORIES {
             copy(&self.certs.path(name), &ALL_FILES, &self.certs.path(parent).join(name));
@@ -86,7 +86,7 @@ impl Machines {
         }
     }
 
-    /// Asserts that each node refuses the certificate in a folder with this TLS alert.
+    /// Asserts that each node refuses the certificate in a directory with this TLS alert.
     #[track_caller]
     pub(super) fn all_refuse(&self, directory: &str, alert: &str) {
         let cas = self.directory("billing").join("ca.crt");

@@ -89,7 +89,7 @@ async fn tls_waiters_are_granted_and_leave_on_disconnect() {
     stays.await.unwrap().unwrap().ok();
 }
 
-/// Sends bytes in two parts, and returns the answer once the node has closed the connection.
+/// Sends bytes in two parts, and returns the response once the node has closed the connection.
 async fn exchange(address: SocketAddr, (first, rest): (&[u8], &[u8])) -> Vec<u8> {
     let (mut stream, mut response) = (TcpStream::connect(address).await.unwrap(), Vec::new());
     stream.set_nodelay(true).unwrap();

@@ -1,4 +1,4 @@
-//! A revocation closes open connections, and works with the folders of earlier releases.
+//! A revocation closes open connections, and works with the directories of earlier releases.
 
 use std::fs;
 use std::sync::Arc;

@@ -105,7 +105,7 @@ async fn a_new_cluster_offers_both_ways_to_sign_in_and_keeps_its_header_on_one_l
     let permissions = secured.olga.get("/v1/whoami").await.ok();
     let header = format!(
         "Promise.all([import('/ui/js/state.js'), import('/ui/js/render.js')]).then(([{{ state }}, {{ render }}]) => {{
-            Object.assign(state, {{ key: null, rights: {permissions} }});
+            Object.assign(state, {{ key: null, permissions: {permissions} }});
             render();
             return document.querySelector('#caller').innerText;
         }})"

@@ -61,7 +61,7 @@ class AsyncGuard(Guard):
                 self._engine.post(Task(self._hold.release()))
             return
         if body and body.is_cancelled:
-            completion.note_answer(self._claim)
+            completion.note_status_check(self._claim)
         done = completion.completes_run(self._claim, error)
         is_our_cancellation = body and body.uncancel() and isinstance(error, asyncio.CancelledError)
         if is_our_cancellation and error:

@@ -40,7 +40,7 @@ def note_listener(claim: Claim) -> None:
         it.kept.can_see_loss = True
 
 
-def note_answer(*claims: Claim) -> None:
+def note_status_check(*claims: Claim) -> None:
     """Records that the caller may have learned that the client is closed, if it is."""
     for it in (*claims, *nesting.in_context()):
         if it.kept.runtime.is_closed:
@@ -53,7 +53,7 @@ def noting_close() -> Iterator[None]:
     try:
         yield
     except ClientClosed:
-        note_answer()
+        note_status_check()
         raise
 
 

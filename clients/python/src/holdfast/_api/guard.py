@@ -36,14 +36,14 @@ class Guard:
         """False after a loss, and from the start of a release."""
         if self._claim.is_held:
             return True
-        completion.note_answer(self._claim)
+        completion.note_status_check(self._claim)
         return False
 
     @property
     def loss_reason(self) -> LossReason | None:
         """Why the lease was lost. None while it is held, and after its release."""
         if reason := self._loss():
-            completion.note_answer(self._claim)
+            completion.note_status_check(self._claim)
         return reason
 
     def _loss(self) -> LossReason | None:

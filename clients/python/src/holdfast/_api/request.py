@@ -47,7 +47,7 @@ class LockRequest(Generic[G]):
         """Whether the caller holds the lock through this object. It sends nothing."""
         claim = self._claims.own(Place())
         is_held = bool(claim and claim.is_held)
-        completion.note_answer()
+        completion.note_status_check()
         return is_held
 
     def __repr__(self) -> str:
@@ -75,7 +75,7 @@ class LockRequest(Generic[G]):
         runtime, place, session = self._source(), Place.of_acquire(), self._session
         self._claims.note_attempt(place)
         if runtime.is_closed:
-            completion.note_answer()
+            completion.note_status_check()
         if session:
             session.check()
         if self._is_reentrant and (claim := nesting.reenter(runtime, target, place, is_block=is_block)):
@@ -102,7 +102,7 @@ class LockRequest(Generic[G]):
 
     def _give_up(self, guard: G) -> bool:
         """Undoes `_begin` and `_keep`. Returns whether the hold has to be abandoned."""
-        completion.note_answer()
+        completion.note_status_check()
         self._claims.discard(guard._claim)
         if is_last := guard._claim.close():
             guard._claim.kept.finalizer.detach()

@@ -64,7 +64,7 @@ class Core(Scheduler):
     def call_hedged(self, request: Request, read: Callable[[Json], T], retries: Retries) -> Operation[tuple[float, T]]:
         """Like `call`, but hedged: also tries the next endpoint after at most a third of the remaining time.
 
-        The older tries stay open and the first answer counts, because the cluster may be merely slow.
+        The older tries stay open and the first response counts, because the cluster may be merely slow.
         """
         tries: dict[Task[tuple[float, T]], int] = {}
         patience = retries.next_timeout()

@@ -52,7 +52,7 @@ class Hold:
         self._attempt = Attempt(core, target)
         self._acquiring: Task[None] | None = None
         self._renewing: Task[None] | None = None
-        self._cleanup_answered: Signal | None = None
+        self._cleanup_responded: Signal | None = None
         self._renewal_due = math.inf
         self._renewal_trouble: Callable[[], str] = str
 
@@ -297,12 +297,12 @@ class Hold:
                 self.lease.end(reason)
 
     def _clean_up(self, *, done: bool) -> Signal:
-        if not self._cleanup_answered:
-            self._cleanup_answered = Signal()
-            self._core.spawn(self._release_in_background(self._cleanup_answered, done=done))
-        return self._cleanup_answered
+        if not self._cleanup_responded:
+            self._cleanup_responded = Signal()
+            self._core.spawn(self._release_in_background(self._cleanup_responded, done=done))
+        return self._cleanup_responded
 
-    def _release_in_background(self, answered: Signal, *, done: bool) -> Operation[None]:
+    def _release_in_background(self, responded: Signal, *, done: bool) -> Operation[None]:
         """Retries for one timeout. A lock in a session has no TTL, so its release is retried until the session ends."""
         core = self._core
         for completion in self._member_completions:
@@ -325,7 +325,7 @@ class Hold:
                 if not self.session or self.session.lease.ending(core.now):
                     return
             finally:
-                answered.fire()
+                responded.fire()
             yield Wait(until=core.now + CLEANUP_WAIT)
 
 

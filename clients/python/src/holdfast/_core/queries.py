@@ -80,7 +80,7 @@ def force_leave(core: Core, name: str, owner: str, *, reason: str, by: str | Non
     request = _action(name, "/force-leave", owner=owner, reason=reason, by=by)
     # A retry would report 0 removed waiters, so give the first request the longest timeout.
     retries = Retries(core, core.now + core.config.timeout, TIMEOUT_MAX)
-    return (yield from core.call(request, lambda answer: parse(int, answer.get("left")), retries))[1]
+    return (yield from core.call(request, lambda response: parse(int, response.get("left")), retries))[1]
 
 
 def get_election(core: Core, name: str) -> Operation[Election]:
@@ -116,19 +116,19 @@ def list_sessions(core: Core, *, limit: int = 100, after: str | None = None) -> 
 def cluster(core: Core) -> Operation[dict[str, Any]]:
     """Returns the cluster's members, leader and health, in the format of `GET /v1/cluster`."""
 
-    def read(answer: Json) -> Json:
-        parse(dict, answer.get("health"))
-        return answer
+    def read(response: Json) -> Json:
+        parse(dict, response.get("health"))
+        return response
 
     return (yield from core.call(Request("/v1/cluster"), read))[1]
 
 
 def field_of(core: Core, request: Request, field: str, model: type[T]) -> Operation[T]:
-    return (yield from core.call(request, lambda answer: parse(model, answer.get(field))))[1]
+    return (yield from core.call(request, lambda response: parse(model, response.get(field))))[1]
 
 
 def _read(core: Core, path: str, model: type[T]) -> Operation[T]:
-    return (yield from core.call(Request(path), lambda answer: parse(model, answer)))[1]
+    return (yield from core.call(Request(path), lambda response: parse(model, response)))[1]
 
 
 def _action(name: str, action: str, **fields: object) -> Request:

@@ -89,27 +89,27 @@ class Target:
             return post("/v1/release", {"token": token, "names": None if partial else list(self.shares)}, "releases")
         return post(named_path("locks", self.name, "/release"), {"token": token, "done": done or None}, "releases")
 
-    def read_release(self, answer: Json) -> bool:
-        return parse(bool, answer.get("ended" if self.kind == "session" else "released"))
+    def read_release(self, response: Json) -> bool:
+        return parse(bool, response.get("ended" if self.kind == "session" else "released"))
 
-    def read_grant(self, token: str, answer: Json) -> Grant:
+    def read_grant(self, token: str, response: Json) -> Grant:
         """Rejects what only looks like our grant, such as a cached response to another client."""
-        if answer.get("token") != token:
+        if response.get("token") != token:
             raise ValueError("the grant is for a different token")
         is_session = self.kind == "session"
-        grants = parse(list[LockGrant], [] if is_session else answer.get("grants", [answer]))
+        grants = parse(list[LockGrant], [] if is_session else response.get("grants", [response]))
         fences = {it.name: it.fence for it in grants}
         if fences.keys() != self.shares.keys() or not all(fences.values()):
             raise ValueError("the grant is for different locks")
-        max_left_ms = answer.get("max_left_ms")
+        max_left_ms = response.get("max_left_ms")
         return Grant(
-            ttl=min(parse(int, answer.get("ttl_ms")), self.fields.get("ttl_ms", math.inf)) / 1000,
+            ttl=min(parse(int, response.get("ttl_ms")), self.fields.get("ttl_ms", math.inf)) / 1000,
             max_left=math.inf if max_left_ms is None else parse(int, max_left_ms) / 1000,
             fences=fences,
             slots={it.name: it.slots for it in grants},
             owner=grants[0].owner if grants else "",
-            session_id=parse(str, answer.get("id")) if is_session else "",
-            forced_fences=frozenset(it.fence for it in parse(list[Fenced], answer.get("forced", []))),
+            session_id=parse(str, response.get("id")) if is_session else "",
+            forced_fences=frozenset(it.fence for it in parse(list[Fenced], response.get("forced", []))),
         )
 
 

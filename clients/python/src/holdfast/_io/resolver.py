@@ -83,7 +83,7 @@ class Resolver:
             return None
         self._look_up_others(it)
         now = clock.now()
-        if host.addresses and now - max(it.call_began, host.unanswered_since) >= self._outage:
+        if host.addresses and now - max(it.call_began, host.silent_since) >= self._outage:
             return host.next_address(remembered=True)
         if now - it.began >= _TRY_WAIT:
             raise LookupPending(f"cannot resolve {host.name}: the DNS lookup has not finished", may_have_happened=False)
@@ -116,7 +116,7 @@ class Host:
         self.name = endpoint.host
         self.addresses: list[Address] = []
         self.result: _Result | None = None
-        self.unanswered_since = math.inf
+        self.silent_since = math.inf
         self._port = endpoint.port
         self._wake = wake
         self._pending_since = math.inf
@@ -155,7 +155,7 @@ class Host:
         if self.is_pending:
             return
         self._pending_since = clock.now()
-        self.unanswered_since = min(self.unanswered_since, self._pending_since)
+        self.silent_since = min(self.silent_since, self._pending_since)
         try:
             threads.start("holdfast-dns", partial(self._run, threads.for_background("socket", "getaddrinfo")))
         except RuntimeError:
@@ -175,6 +175,6 @@ class Host:
     def _finish(self, error: OSError | None) -> None:
         self.result = _Result(self._pending_since, clock.now(), error)
         if self.result.is_response:
-            self.unanswered_since = math.inf
+            self.silent_since = math.inf
         self._pending_since = math.inf
         self._wake()

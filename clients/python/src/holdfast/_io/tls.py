@@ -38,37 +38,37 @@ _OWN_PROBLEMS = {
 }
 
 
-def reloading_tls(folder: Path | None) -> Reloading[Tls]:
-    files = [folder / name for name in ("ca.crt", "tls.crt", "tls.key", "revoked.crl")] if folder else []
-    return Reloading(files, partial(Tls, folder))
+def reloading_tls(directory: Path | None) -> Reloading[Tls]:
+    files = [directory / name for name in ("ca.crt", "tls.crt", "tls.key", "revoked.crl")] if directory else []
+    return Reloading(files, partial(Tls, directory))
 
 
 class Tls:
     """Trusts only the directory's `ca.crt`, or without a directory the system's CAs."""
 
-    def __init__(self, folder: Path | None) -> None:
-        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if folder else ssl.create_default_context()
-        self._folder = folder
+    def __init__(self, directory: Path | None) -> None:
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT) if directory else ssl.create_default_context()
+        self._directory = directory
         self._authorities: list[Certificate] = []
         self._own_chain: list[Certificate] = []
         self._revoked = Revocations()
-        if folder:
-            self._trust(folder / "ca.crt")
-            if (folder / "tls.crt").exists() or (folder / "tls.key").exists():
-                self._identify(folder / "tls.crt", folder / "tls.key")
-            if (folder / "revoked.crl").exists():
-                with _reading(folder / "revoked.crl") as data:
+        if directory:
+            self._trust(directory / "ca.crt")
+            if (directory / "tls.crt").exists() or (directory / "tls.key").exists():
+                self._identify(directory / "tls.crt", directory / "tls.key")
+            if (directory / "revoked.crl").exists():
+                with _reading(directory / "revoked.crl") as data:
                     is_der = data.startswith(b"0") and b"-----BEGIN" not in data
                     self._revoked = Revocations([data] if is_der else [it.der for it in pem.blocks(data, "X509 CRL")])
 
     def revocation(self, socket: ssl.SSLSocket) -> str | None:
         """Says which certificate of the node's chain is revoked. Call it after the handshake."""
         try:
-            chain = [Certificate.parse(der) for der in _chain_of_peer(socket)] if self._folder else []
+            chain = [Certificate.parse(der) for der in _chain_of_peer(socket)] if self._directory else []
         except ValueError:
             return "the node presented a damaged certificate (its tls.crt)"
         if revoked := next((it for it in chain if it in self._revoked), None):
-            return f"the certificate {revoked.name!r} in the node's tls.crt is revoked by {self._folder}/revoked.crl"
+            return f"the certificate {revoked.name!r} in the node's tls.crt is revoked by {self._directory}/revoked.crl"
         return None
 
     def explain(self, error: Exception, host: str) -> str | None:
@@ -83,11 +83,11 @@ class Tls:
             return None
         if "EXPIRED" in reason and (dates := _date_problem(self._own_chain)):
             problem = f"{dates}; {_RENEW}"
-        own = f"{self._own_chain[0].name!r} in {self._folder}/tls.crt" if self._own_chain else "tls.crt"
+        own = f"{self._own_chain[0].name!r} in {self._directory}/tls.crt" if self._own_chain else "tls.crt"
         return f"the node rejected this client's certificate ({own}): {problem}"
 
     def _explain_node(self, error: ssl.SSLCertVerificationError, host: str) -> str:
-        trusted = f"{self._folder}/ca.crt" if self._folder else "the system's CAs"
+        trusted = f"{self._directory}/ca.crt" if self._directory else "the system's CAs"
         if problem := _NODE_PROBLEMS.get(error.verify_code):
             dates = _date_problem(self._authorities) if error.verify_code in (9, 10) else None
             note = f" (in {trusted}, {dates})" if dates else ""

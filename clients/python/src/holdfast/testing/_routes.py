@@ -27,7 +27,7 @@ class Call:
         self._table = table
         self._wait_end = table.now + int(self.fields.get("wait_ms", 0)) / 1000
 
-    def answer(self) -> Json | None:
+    def respond(self) -> Json | None:
         """Raises `Rejection`."""
         return _ROUTES[self.route](self)
 

@@ -47,7 +47,7 @@ class MemoryTransport:
                     Failure("the test has made the cluster unreachable", may_have_happened=False, permanent=True)
                 )
             elif not exchange.done:
-                (self._stream if call.route == "GET events" else self._answer)(exchange, call)
+                (self._stream if call.route == "GET events" else self._respond)(exchange, call)
         self._calls = {exchange: call for exchange, call in self._calls.items() if not exchange.done}
 
     def poll(self, timeout: float | None) -> None:
@@ -66,14 +66,14 @@ class MemoryTransport:
                 self._table.skip(jump)
             self._wall_offset = offset
 
-    def _answer(self, exchange: Exchange, call: Call) -> None:
+    def _respond(self, exchange: Exchange, call: Call) -> None:
         try:
-            status, answer = 200, call.answer()
+            status, response = 200, call.respond()
         except Rejection as rejection:
-            status, answer = 409, rejection.problem
-        if answer is not None:
+            status, response = 409, rejection.problem
+        if response is not None:
             exchange.receive_head(status, {})
-            exchange.receive_data(json.dumps(answer).encode())
+            exchange.receive_data(json.dumps(response).encode())
             exchange.fire()
             self._table.tick()
 

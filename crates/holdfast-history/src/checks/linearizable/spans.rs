@@ -1,6 +1,6 @@
 //! Checks a lock with several holders. Each grant and each end of a hold has a span of possible times.
 //!
-//! The answers narrow the spans: grants follow the order of their fences, a grant follows the end of each conflicting
+//! The responses narrow the spans: grants follow the order of their fences, a grant follows the end of each conflicting
 //! hold, and a hold that a read omits has not started or has ended. An empty span is a violation, and so is a read that
 //! fits no moment. The check is sound but not complete: it can miss answers that conflict only in combination.
 
@@ -289,7 +289,7 @@ mod against_trying_everything {
     /// When holds were granted, and when they ended.
     type Schedule = Vec<(u64, u64)>;
 
-    /// Whether any schedule explains all answers.
+    /// Whether any schedule explains all responses.
     fn is_possible(lock: &Lock<'_>, moments: &[u64], schedule: &mut Schedule) -> bool {
         let Some(hold) = lock.holds.get(schedule.len()) else { return explains(lock, schedule) };
         let earliest = schedule.last().map_or(0, |(grant, _)| *grant).max(hold.asked);

@@ -115,7 +115,7 @@ async fn start<R: Runtime, T: Target>(
     })))
 }
 
-/// Returns the answer, and whether the command was proposed more than once.
+/// Returns the response, and whether the command was proposed more than once.
 async fn propose<R: Runtime>(call: &AcquireCall<R>, op: &Op) -> Result<(CommandOutput, bool), CallFailure> {
     let mode = if call.inner.will_only_queue(op) { Mode::Linger } else { Mode::Immediate };
     let ProposalResult { outcome, is_repeated, .. } = call.inner.admit_and_propose(op, mode).await?;

@@ -10,7 +10,7 @@ use crate::requests::calls::WaitOutcome;
 pub(super) trait Target: Send + 'static {
     type Grant;
 
-    /// The grant in the answer to the command, if it has one.
+    /// The grant in the response to the command, if it has one.
     fn grant_in(response: CommandOutput) -> Option<Self::Grant>;
 
     /// Completes the outcome of a wait, which is about the first lock only.

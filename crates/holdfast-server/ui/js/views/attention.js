@@ -8,14 +8,14 @@ import { button, countColumn, shortened, table, tile } from './controls.js';
 import { lockColumns } from './table.js';
 
 export function hintsView() {
-  const { find, prefix, rights } = state;
+  const { find, prefix, permissions } = state;
   const narrowing = joined(
     [prefix && t`start with ${h('b', foreign(prefix))}`, find && t`match ${h('b', foreign(find))}`],
     ' and ',
   );
   return [
-    !rights.read.includes('*') &&
-      quiet(t`Showing only locks that you have permission to read: ${joined(rights.read.map(foreign), ', ')}.`),
+    !permissions.read.includes('*') &&
+      quiet(t`Showing only locks that you have permission to read: ${joined(permissions.read.map(foreign), ', ')}.`),
     isNarrowed() && h('p', t`Showing only locks that ${narrowing}. `, button('Show all locks', 'showAll')),
     find && quiet(t`Press Enter to open the lock ${lockLink(find)}, or see what the owner ${ownerLink(find)} holds.`),
   ];

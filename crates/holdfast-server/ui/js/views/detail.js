@@ -116,7 +116,8 @@ function lockView({ lock, history, summary }, age) {
 
 function sessionView({ session }, age) {
   const locks = [...session.holds, ...session.waits];
-  const mayEnd = state.rights.operate.includes('*') || (locks.length > 0 && !session.hidden && locks.every(mayOperate));
+  const mayEnd =
+    state.permissions.operate.includes('*') || (locks.length > 0 && !session.hidden && locks.every(mayOperate));
   const names = (title, list) =>
     list.length > 0 && [h('h3', title), limited(title, list, list.length, (name) => row(name, lockLink(name)))];
   return [
@@ -143,7 +144,7 @@ function ownerView({ holds: all }) {
       ),
     );
   const mayEnd = [...holds, ...waits].some(({ name }) => mayOperate(name));
-  const among = state.rights.read.includes('*') ? '' : ', among the locks that you can read';
+  const among = state.permissions.read.includes('*') ? '' : ', among the locks that you can read';
   return [
     h(
       'p.why',

@@ -17,7 +17,7 @@ function shellWord(text) {
 /** The request that the form would send. */
 export function endingCall() {
   const call = ENDINGS[state.ending.kind].call(state.ending);
-  const by = state.rights?.caller ? '' : byId('by').value.trim();
+  const by = state.permissions?.caller ? '' : byId('by').value.trim();
   return { query: {}, ...call, body: { ...call.body, reason: byId('reason').value.trim(), ...(by && { by }) } };
 }
 
@@ -50,5 +50,5 @@ export function renderEnding() {
   show('end-copy', copyButton('command'));
   show('end-confirm', `End ${kind.noun}`);
   byId('end-confirm').disabled = ending.isSending || !consequences;
-  byId('by-field').hidden = Boolean(state.rights?.caller);
+  byId('by-field').hidden = Boolean(state.permissions?.caller);
 }

@@ -8,7 +8,7 @@ import { button, choice } from './controls.js';
 
 /** One stream follows one of the patterns that the caller may read. */
 export function scopesView() {
-  const { read } = state.rights;
+  const { read } = state.permissions;
   const scopes = read.map((pattern) => choice(foreign(pattern), 'scope', pattern, state.scope));
   return !read.includes('*') && h('div.buttons', h('span.quiet', 'Events for'), scopes);
 }

@@ -28,7 +28,7 @@ export function healthView() {
   if (isUnreachable()) return [tag('bad', '? unknown'), h('span.details', 'no node is responding')];
   const [tone, sign] = { ok: ['good', '✓'], degraded: ['warn', '!'] }[cluster.health.status] ?? ['bad', '✕'];
   const warnings = cluster.hints?.length ?? 0;
-  const answering = cluster.members.filter((member) => member.version !== null);
+  const reachable = cluster.members.filter((member) => member.version !== null);
   const certificatesMs = status?.certificates_expire_in_ms;
   const verdict =
     tone === 'good' && warnings > 0
@@ -38,7 +38,7 @@ export function healthView() {
   // The most important come first, because the header leaves out those that do not fit on its line.
   const details = joined([
     !hasNoLeader() && `leader: node ${cluster.leader_id}`,
-    `${answering.length} of ${cluster.members.length} reachable`,
+    `${reachable.length} of ${cluster.members.length} reachable`,
     cluster.cluster_id && t`cluster ${foreign(cluster.cluster_id.slice(0, 8))}`,
     certificatesMs > 0 && `certificates expire in ${span(certificatesMs, 1)}`,
   ]);
@@ -48,18 +48,19 @@ export function healthView() {
 export function freshnessView() {
   if (isLive())
     return [tag('good', '● live'), state.cluster && h('span.quiet.details', ` from node ${state.cluster.node_id}`)];
-  if (state.rights && !mayRead()) return [];
+  if (state.permissions && !mayRead()) return [];
   if (state.currentAt === null) return tag('warn', state.failure ? 'out of date' : 'connecting');
   return tag('warn', `${span(now() - state.currentAt)} old`);
 }
 
 export function callerView() {
-  const { rights, key } = state;
-  if (!rights || !(rights.enforced || rights.caller)) return [];
-  const may = rights.operate.length > 0 ? t`operate ${joined(rights.operate.map(foreign), ', ')}` : 'view only';
-  const who = rights.caller && h('span', t`as ${h('b', foreign(rights.caller))} (${may})`);
+  const { permissions, key } = state;
+  if (!permissions || !(permissions.enforced || permissions.caller)) return [];
+  const may =
+    permissions.operate.length > 0 ? t`operate ${joined(permissions.operate.map(foreign), ', ')}` : 'view only';
+  const who = permissions.caller && h('span', t`as ${h('b', foreign(permissions.caller))} (${may})`);
   if (key) return [who, button('Sign out', 'signOut')];
   // A key can add nothing to a certificate that may already operate every lock.
-  if (!mayRead() || (rights.caller && rights.operate.includes('*'))) return [who];
-  return [who, button(rights.caller ? 'Use a key' : 'Sign in', 'signIn')];
+  if (!mayRead() || (permissions.caller && permissions.operate.includes('*'))) return [who];
+  return [who, button(permissions.caller ? 'Use a key' : 'Sign in', 'signIn')];
 }

@@ -60,7 +60,7 @@ function banner(tone, lines, whatToDo) {
 }
 
 export function problemsView() {
-  const { cluster, failure, rights } = state;
+  const { cluster, failure, permissions } = state;
   if (isUnreachable()) {
     const links = state.nodes.map((node) => h('a', { href: `${node}/ui${location.hash}` }, foreign(node)));
     return banner(
@@ -74,11 +74,11 @@ export function problemsView() {
   const lines = [
     ...(hasNoLeader() ? leaderlessLines(cluster) : []),
     failure instanceof Refusal && !hasNoLeader() && line('Request', foreign(failure.message)),
-    rights?.caller &&
+    permissions?.caller &&
       !mayRead() &&
       line(
         'Access',
-        t`${foreign(rights.caller)} does not have permission to read any lock. Ask an administrator for ${code('read')} in the access policy.`,
+        t`${foreign(permissions.caller)} does not have permission to read any lock. Ask an administrator for ${code('read')} in the access policy.`,
       ),
     ...(cluster?.health.reasons ?? []).map((reason) => line('Cluster', foreign(reason))),
     ...(cluster?.hints ?? []).map((hint) => line('Hint', foreign(hint))),

@@ -41,11 +41,11 @@ final class Acquirer {
         Outcome outcome = Futures.join(leases.cluster()
                 .call(target.renew(token, Map.of()), target.grantFor(token))
                 .outcome());
-        Outcome.Answer answer = Errors.grantOf(outcome, target, 0);
+        Outcome.Success response = Errors.grantOf(outcome, target, 0);
         // The hold may be a scheduled run, so allow completing it. Other holds ignore the completion.
         Options options =
-                Options.DEFAULTS.with("owner", answer.body().text("owner")).with("once", Map.of());
-        var lease = new Lease(leases, target, options, answer);
+                Options.DEFAULTS.with("owner", response.body().text("owner")).with("once", Map.of());
+        var lease = new Lease(leases, target, options, response);
         lease.begin();
         return lease;
     }

@@ -153,7 +153,7 @@ final class Attempt {
             Outcome outcome = outcomeOf(call);
             inDoubt = outcome instanceof Failure failure
                     ? failure.mayHaveHappened()
-                    : outcome instanceof Outcome.Answer || call.retries().mayHaveHappened();
+                    : outcome instanceof Outcome.Success || call.retries().mayHaveHappened();
             if (!endedUnseen(outcome)) {
                 return outcome;
             }
@@ -166,7 +166,7 @@ final class Attempt {
         while (true) {
             newToken();
             Outcome outcome = waitWithToken();
-            inDoubt = outcome instanceof Outcome.Answer
+            inDoubt = outcome instanceof Outcome.Success
                     || retries.mayHaveHappened()
                     || (outcome instanceof Failure && hadContact);
             if (outcome instanceof Failure && outageBegan >= deadline) {
@@ -274,7 +274,7 @@ final class Attempt {
         return now >= outageBegan + cluster.timeoutMs() * (hadContact ? OUTAGE_TIMEOUTS : 1);
     }
 
-    private Lease begin(Outcome.Answer grant) throws InterruptedException {
+    private Lease begin(Outcome.Success grant) throws InterruptedException {
         Target granted = target.granted(grant.body());
         var lease = new Lease(leases, granted, options, renewIfLate(granted, grant));
         inDoubt = false;
@@ -290,7 +290,7 @@ final class Attempt {
     }
 
     /** The deadline counts from when the request was sent, so a grant after a long wait must be renewed first. */
-    private Outcome.Answer renewIfLate(Target granted, Outcome.Answer grant) throws InterruptedException {
+    private Outcome.Success renewIfLate(Target granted, Outcome.Success grant) throws InterruptedException {
         Json body = grant.body();
         long ttlMs = options.sessionLease() == null ? body.number("ttl_ms") : Scheduler.NEVER;
         long spanMs = body.has("max_left_ms") ? Math.min(ttlMs, body.number("max_left_ms")) : ttlMs;
@@ -302,7 +302,7 @@ final class Attempt {
         return grantOf(outcomeOf(cluster.call(granted.renew(token, Map.of()), granted.grantFor(token), until)));
     }
 
-    private Outcome.Answer grantOf(Outcome outcome) {
+    private Outcome.Success grantOf(Outcome outcome) {
         Lease session = options.sessionLease();
         if (session != null && LossReason.of(outcome).equals(Optional.of(LossReason.SESSION))) {
             session.lose(LossReason.EXPIRED);

@@ -33,18 +33,18 @@ final class Deadline {
     }
 
     /** Extends the deadline after a grant or renewal, unless a newer request has already succeeded. */
-    void extend(Outcome.Answer answer) {
-        if (answer.sent() < renewed) {
+    void extend(Outcome.Success response) {
+        if (response.sent() < renewed) {
             return;
         }
-        renewed = answer.sent();
+        renewed = response.sent();
         if (!inSession) {
-            long spanMs = Math.min(ttlMs, answer.body().number("ttl_ms"));
+            long spanMs = Math.min(ttlMs, response.body().number("ttl_ms"));
             expiry = safeEnd(renewed, spanMs);
             nextRenewal = renewed + Math.min(spanMs / 3, intervalMaxMs);
         }
-        if (answer.body().has("max_left_ms")) {
-            maxHoldEnd = safeEnd(renewed, answer.body().number("max_left_ms"));
+        if (response.body().has("max_left_ms")) {
+            maxHoldEnd = safeEnd(renewed, response.body().number("max_left_ms"));
         }
     }
 

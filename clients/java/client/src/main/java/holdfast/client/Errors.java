@@ -12,16 +12,16 @@ final class Errors {
 
     private Errors() {}
 
-    static Outcome.Answer answerOf(Outcome outcome) {
-        if (outcome instanceof Outcome.Answer answer) {
-            return answer;
+    static Outcome.Success successOf(Outcome outcome) {
+        if (outcome instanceof Outcome.Success response) {
+            return response;
         }
         throw of(outcome);
     }
 
-    static Outcome.Answer grantOf(Outcome outcome, Target target, long waitMs) {
+    static Outcome.Success grantOf(Outcome outcome, Target target, long waitMs) {
         if (!(outcome instanceof Outcome.Refusal refusal)) {
-            return answerOf(outcome);
+            return successOf(outcome);
         }
         Json problem = refusal.problem();
         if (isBusy(outcome)) {

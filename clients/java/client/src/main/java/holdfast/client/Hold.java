@@ -190,7 +190,7 @@ public class Hold implements AutoCloseable {
         long ttlMs = Math.max(Limits.millis("duration", duration, 0, Limits.DAY_MS), Limits.TTL_MIN_MS);
         lease.detach();
         markClosed();
-        Errors.answerOf(Futures.join(lease.sendRenewal(Map.of("ttl_ms", ttlMs)).outcome()));
+        Errors.successOf(Futures.join(lease.sendRenewal(Map.of("ttl_ms", ttlMs)).outcome()));
     }
 
     /**

@@ -5,7 +5,7 @@ import static java.util.Objects.requireNonNull;
 import holdfast.client.internal.concurrent.Scheduler;
 import holdfast.client.internal.concurrent.SystemClock;
 import holdfast.client.internal.credentials.ApiKey;
-import holdfast.client.internal.credentials.CertificateFolder;
+import holdfast.client.internal.credentials.CertificateDirectory;
 import holdfast.client.internal.failover.Cluster;
 import holdfast.client.internal.http.Endpoint;
 import holdfast.client.internal.http.HttpTransport;
@@ -54,8 +54,8 @@ public final class HoldfastBuilder {
      * Sets the directory with ca.crt, and optionally tls.crt, tls.key and revoked.crl. They are reloaded when they
      * change. Default: {@code HOLDFAST_CERTS}, or the JVM's CAs.
      */
-    public HoldfastBuilder certs(Path folder) {
-        return sslContext(CertificateFolder.open(folder));
+    public HoldfastBuilder certs(Path directory) {
+        return sslContext(CertificateDirectory.open(directory));
     }
 
     /**
@@ -154,7 +154,7 @@ public final class HoldfastBuilder {
     /** Returns the client, which connects on first use. */
     public Holdfast build() {
         Supplier<SSLContext> context = Optional.ofNullable(tls)
-                .or(() -> variable("HOLDFAST_CERTS").map(Path::of).map(CertificateFolder::open))
+                .or(() -> variable("HOLDFAST_CERTS").map(Path::of).map(CertificateDirectory::open))
                 .orElse(null);
         Supplier<String> key = Optional.ofNullable(apiKey)
                 .or(() -> variable("HOLDFAST_API_KEY_FILE").map(Path::of).map(ApiKey::fromFile))

@@ -59,16 +59,16 @@ final class Lease {
     /** Why work must stop. */
     record Loss(LossReason reason, String detail) {}
 
-    Lease(Leases leases, Target target, Options options, Outcome.Answer answer) {
+    Lease(Leases leases, Target target, Options options, Outcome.Success response) {
         this.leases = leases;
         this.scheduler = leases.scheduler();
         this.target = target;
         this.options = options;
-        this.grant = answer.body();
+        this.grant = response.body();
         this.token = grant.text("token");
         this.session = options.sessionLease();
         this.deadline = new Deadline(grant.number("ttl_ms"), session != null, options.renewal());
-        deadline.extend(answer);
+        deadline.extend(response);
     }
 
     /** Starts the renewals. */
@@ -208,7 +208,7 @@ final class Lease {
         Outcome outcome = Futures.join(sendRenewal(Map.of("ttl_ms", ttlMs)).outcome());
         apply(outcome);
         checkInForce();
-        Errors.answerOf(outcome);
+        Errors.successOf(outcome);
     }
 
     void limitTo(long durationMs) {
@@ -235,13 +235,13 @@ final class Lease {
             lose(reason);
             checkInForce();
         });
-        Errors.answerOf(outcome);
+        Errors.successOf(outcome);
     }
 
     void handOver(String candidate) {
         isHandingOver = true;
         try {
-            send("hand-over", Map.of("to", candidate), answer -> answer.isTrue("handed_over"));
+            send("hand-over", Map.of("to", candidate), response -> response.isTrue("handed_over"));
             endWithoutLoss();
         } catch (UnreachableException e) {
             releaseInBackground();
@@ -384,7 +384,7 @@ final class Lease {
         synchronized (this) {
             renewal = null;
             renewalError = Errors.describe(outcome);
-            if (!(outcome instanceof Outcome.Answer)) {
+            if (!(outcome instanceof Outcome.Success)) {
                 deadline.postponeRenewal(scheduler.now());
             }
         }
@@ -393,11 +393,11 @@ final class Lease {
 
     /** Applies the outcome of a renewal. A response after the deadline does not undo the loss. */
     private void apply(Outcome outcome) {
-        if (isInForce() && outcome instanceof Outcome.Answer answer) {
+        if (isInForce() && outcome instanceof Outcome.Success response) {
             synchronized (this) {
-                deadline.extend(answer);
+                deadline.extend(response);
             }
-            answer.body().objects("forced").forEach(it -> loseMember(it.number("fence")));
+            response.body().objects("forced").forEach(it -> loseMember(it.number("fence")));
         }
         LossReason.of(outcome)
                 .filter(reason -> !(isHandingOver && reason == LossReason.RELEASED))

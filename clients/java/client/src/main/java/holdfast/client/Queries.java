@@ -38,9 +38,9 @@ final class Queries {
     }
 
     Optional<Leader> leader(String election) {
-        Json answer = get(Request.path("elections", Limits.name(election), ""), "name");
-        Json leader = answer.object("leader");
-        return answer.has("leader")
+        Json response = get(Request.path("elections", Limits.name(election), ""), "name");
+        Json leader = response.object("leader");
+        return response.has("leader")
                 ? Optional.of(new Leader(leader.text("owner"), leader.number("fence"), leader.get("value")))
                 : Optional.empty();
     }
@@ -49,7 +49,7 @@ final class Queries {
         leases.checkOpen();
         long deadline = leases.scheduler().now() + timeoutMs;
         for (String path : List.of("/readyz", "/v1/whoami")) {
-            Errors.answerOf(Futures.join(leases.cluster()
+            Errors.successOf(Futures.join(leases.cluster()
                     .call(Request.get(path), it -> !it.fields().isEmpty(), deadline)
                     .outcome()));
         }
@@ -58,7 +58,7 @@ final class Queries {
 
     private Json get(String path, String requiredField) {
         leases.checkOpen();
-        return Errors.answerOf(Futures.join(leases.cluster()
+        return Errors.successOf(Futures.join(leases.cluster()
                         .call(Request.get(path), it -> it.has(requiredField))
                         .outcome()))
                 .body();

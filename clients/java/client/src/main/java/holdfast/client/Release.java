@@ -58,7 +58,7 @@ final class Release {
 
     private void finish(Lease lease, Mode mode, Outcome outcome, CompletableFuture<Boolean> result) {
         Optional<LossReason> reason = LossReason.of(outcome);
-        if (outcome instanceof Outcome.Answer) {
+        if (outcome instanceof Outcome.Success) {
             result.complete(true);
         } else if (reason.isPresent() && reason.get() != LossReason.RELEASED) {
             var loss = new Lease.Loss(target.isSession() ? LossReason.EXPIRED : reason.get(), "");
@@ -86,7 +86,7 @@ final class Release {
 
     private CompletableFuture<Outcome> send(Request request) {
         var outcome = leases.cluster()
-                .call(request, answer -> answer.isTrue("released") || answer.isTrue("ended"))
+                .call(request, response -> response.isTrue("released") || response.isTrue("ended"))
                 .outcome();
         Futures.always(outcome, () -> {
             // A lock in a session does not expire, so its release is retried while the session is open.

@@ -128,7 +128,8 @@ record Target(Kind kind, List<String> names) {
 
     /** Accepts only a complete grant for this token. */
     Predicate<Json> grantFor(String token) {
-        return answer -> answer.text("token").equals(token) && answer.number("ttl_ms") > 0 && isComplete(answer);
+        return response ->
+                response.text("token").equals(token) && response.number("ttl_ms") > 0 && isComplete(response);
     }
 
     /** Returns the part of a grant that is about this lock. */

@@ -24,31 +24,32 @@ class CredentialsTest {
     @AutoClose
     final Sandbox sandbox = new Sandbox();
 
-    record Folder(String name, String certs, String endpoint, String refusal) {}
+    record Directory(String name, String certs, String endpoint, String refusal) {}
 
     @TestFactory
-    Stream<DynamicTest> theKitsCertificateFoldersAreAcceptedOrRefused() {
-        Folder[] folders = new Gson()
+    Stream<DynamicTest> theKitsCertificateDirectoriesAreAcceptedOrRefused() {
+        Directory[] directories = new Gson()
                 .fromJson(
                         sandbox.start("python3", KIT.resolve("certificates/serve.py"))
                                 .awaitOutput("]\n"),
-                        Folder[].class);
-        assertThat(folders).hasSizeGreaterThan(50);
-        return Stream.of(folders)
-                .map(folder -> DynamicTest.dynamicTest(folder.name(), () -> {
-                    if (folder.refusal() == null) {
-                        assertThat(list(folder)).isEmpty();
+                        Directory[].class);
+        assertThat(directories).hasSizeGreaterThan(50);
+        return Stream.of(directories)
+                .map(directory -> DynamicTest.dynamicTest(directory.name(), () -> {
+                    if (directory.refusal() == null) {
+                        assertThat(list(directory)).isEmpty();
                     } else {
-                        assertThatThrownBy(() -> list(folder), "%s", folder.name())
+                        assertThatThrownBy(() -> list(directory), "%s", directory.name())
                                 .isInstanceOfAny(IllegalArgumentException.class, AccessRefusedException.class)
-                                .hasMessageFindingMatch("(?i)" + folder.refusal());
+                                .hasMessageFindingMatch("(?i)" + directory.refusal());
                     }
                 }));
     }
 
-    private static List<LockState> list(Folder folder) {
-        try (var locks =
-                Nodes.builder(folder.endpoint()).certs(Path.of(folder.certs())).build()) {
+    private static List<LockState> list(Directory directory) {
+        try (var locks = Nodes.builder(directory.endpoint())
+                .certs(Path.of(directory.certs()))
+                .build()) {
             return locks.list("");
         }
     }

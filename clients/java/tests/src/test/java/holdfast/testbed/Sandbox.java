@@ -25,7 +25,7 @@ public final class Sandbox implements AutoCloseable {
     public static final String JAVA = System.getProperty("java.home") + "/bin/java";
     public static final String CLASS_PATH = System.getProperty("java.class.path");
 
-    private final Path folder = unchecked(() -> Files.createTempDirectory("holdfast-java"));
+    private final Path directory = unchecked(() -> Files.createTempDirectory("holdfast-java"));
     private final List<Process> processes = new CopyOnWriteArrayList<>();
 
     public Sandbox() {
@@ -60,7 +60,7 @@ public final class Sandbox implements AutoCloseable {
     }
 
     public Path path(String name) {
-        return folder.resolve(name);
+        return directory.resolve(name);
     }
 
     public String read(String name) {
@@ -79,11 +79,11 @@ public final class Sandbox implements AutoCloseable {
         String log = UUID.randomUUID() + ".log";
         var words = Stream.of(command).flatMap(it -> it instanceof List<?> list ? list.stream() : Stream.of(it));
         var builder = new ProcessBuilder(words.map(Object::toString).toList());
-        builder.directory(folder.toFile())
+        builder.directory(directory.toFile())
                 .redirectErrorStream(true)
                 .redirectOutput(path(log).toFile());
         builder.environment().keySet().removeIf(it -> it.startsWith("HOLDFAST_"));
-        builder.environment().put("TMPDIR", folder.toString());
+        builder.environment().put("TMPDIR", directory.toString());
         Process process = unchecked(builder::start);
         processes.add(process);
         return new Child(process, log);
@@ -107,7 +107,7 @@ public final class Sandbox implements AutoCloseable {
                 descendants.forEach(ProcessHandle::destroyForcibly);
             }
         }
-        FileSystemUtils.deleteRecursively(folder.toFile());
+        FileSystemUtils.deleteRecursively(directory.toFile());
     }
 
     public final class Child {

@@ -84,7 +84,7 @@ public final class Exchange implements Runnable {
         int status = response.status();
         Json body = response.body();
         if (status == 200 && usable.test(body)) {
-            return new Outcome.Answer(body, sent);
+            return new Outcome.Success(body, sent);
         }
         if (status < 400 || body.text("code").isEmpty()) {
             return new Failure(Cause.UNKNOWN, "unexpected response with status " + status);

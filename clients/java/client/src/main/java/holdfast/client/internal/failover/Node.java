@@ -68,7 +68,7 @@ public final class Node {
             var exchange = new Exchange(Lane.BACKGROUND, this::askReadiness, body -> true, scheduler.now());
             Futures.always(
                     exchange.outcome(), scheduler.at(scheduler.now() + PROBE_TIMEOUT_MS, exchange::hangUp)::cancel);
-            probe = exchange.outcome().thenApply(Outcome.Answer.class::isInstance);
+            probe = exchange.outcome().thenApply(Outcome.Success.class::isInstance);
             scheduler.execute(exchange);
         }
         return probe;

@@ -5,7 +5,7 @@ import holdfast.client.internal.http.Json;
 /** The result of a request. */
 public sealed interface Outcome {
     /** A successful response, with the time at which its request was sent. */
-    record Answer(Json body, long sent) implements Outcome {}
+    record Success(Json body, long sent) implements Outcome {}
 
     /** A definite rejection by the cluster. */
     record Refusal(Json problem) implements Outcome {}

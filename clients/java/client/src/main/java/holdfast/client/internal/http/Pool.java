@@ -19,7 +19,7 @@ final class Pool {
     /** The reference count: one per open request, plus one until the pool is retired. */
     private final AtomicInteger users = new AtomicInteger(1);
 
-    private volatile boolean hasAnswered;
+    private volatile boolean hasResponded;
     private volatile @Nullable Thread selector;
 
     Pool(Consumer<HttpClient.Builder> settings) {
@@ -39,12 +39,12 @@ final class Pool {
     HttpResponse<String> send(HttpRequest request, BodyHandler<String> handler)
             throws IOException, InterruptedException {
         HttpResponse<String> response = client.send(request, handler);
-        hasAnswered = true;
+        hasResponded = true;
         return response;
     }
 
     boolean mayHaveConnectionsFrom(long nanoTime) {
-        return hasAnswered && nanoTime - openedNanos >= 0;
+        return hasResponded && nanoTime - openedNanos >= 0;
     }
 
     void retain() {

@@ -1,6 +1,6 @@
 """The old Redis, the programs and the operator of the chaos scenario `move`.
 
-usage: move_chaos.py PROGRAM HISTORY SEED OWN_HOST NODE_HOST...
+usage: migration_chaos.py PROGRAM HISTORY SEED OWN_HOST NODE_HOST...
 
 Each line of the input calls a method of `Operator`, and is answered with a line when that has succeeded.
 """
@@ -222,8 +222,8 @@ class Operator(ExitStack):
 
 
 def store_at(node):
-    with urllib.request.urlopen(f"http://{node.host}:7101/v1/cluster", timeout=10) as answer:
-        return json.load(answer)["redis_store"]
+    with urllib.request.urlopen(f"http://{node.host}:7101/v1/cluster", timeout=10) as response:
+        return json.load(response)["redis_store"]
 
 
 def main():

@@ -9,12 +9,13 @@ use crate::request::Request;
 /// A lock name paired with an owner or attempt name.
 type Name = (Arc<str>, Arc<str>);
 
-/// Sets `take_fence` on the operations of each observed Redis lock whose owner and attempt are unique.
+/// Sets `redis_lock_fence` on the operations of each observed Redis lock whose owner and attempt are unique.
 pub(crate) fn find_fences(operations: &mut [Operation]) {
     let fences = fences_by_attempt(operations);
     for operation in operations {
         let (lock, attempt) = (operation.request.lock(), operation.request.attempt());
-        operation.take_fence = attempt.and_then(|name| fences.get(&(lock.clone(), name.clone())).copied());
+        operation.redis_lock_fence =
+            attempt.and_then(|name| fences.get(&(lock.clone(), name.clone())).copied());
     }
 }
 

@@ -181,7 +181,8 @@ fn revival(attempt: &Attempt<'_>) -> Option<Violation> {
 
 /// Finds Redis locks that are held despite a rejection, or that have two fences. Reports each once.
 fn extra_effects(lock: &Lock<'_>) -> Vec<Violation> {
-    let takes = lock.operations.iter().filter_map(|take| Some((taker(take)?, (take.take_fence?, *take))));
+    let takes =
+        lock.operations.iter().filter_map(|take| Some((taker(take)?, (take.redis_lock_fence?, *take))));
     let mut takes: HashMap<&str, (u64, &Operation)> = takes.collect();
     let mut violations = Vec::new();
     for call in &lock.operations {

@@ -4,7 +4,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from moves import Move
+from migrations import Migration
 
 KEYS = 10_000
 ROUNDS = 3
@@ -33,22 +33,22 @@ def longest_command_ms(client, switch):
 def main():
     print("| estimate, ms | take-over, ms | hand-back, ms |")
     for _ in range(ROUNDS):
-        with Move() as move:
-            move.start()
-            takes = move.client(move.old.address).pipeline(transaction=False)
+        with Migration() as migration:
+            migration.start()
+            takes = migration.client(migration.old.address).pipeline(transaction=False)
             for number in range(KEYS):
                 takes.set(f"lock:{number}", f"{number:032}", px=600_000)
             takes.execute()
-            client = move.client(move.ports[move.leader_index() - 1])
-            estimate_ms = move.take_over("--dry-run", "--observe=0s")["pause_ms"]
-            take_over_ms = longest_command_ms(client, move.take_over)
+            client = migration.client(migration.ports[migration.leader_index() - 1])
+            estimate_ms = migration.take_over("--dry-run", "--observe=0s")["pause_ms"]
+            take_over_ms = longest_command_ms(client, migration.take_over)
             assert client.dbsize() == KEYS + 1
             # A hand-back writes only the keys that have changed.
             renewals = client.pipeline(transaction=False)
             for number in range(KEYS):
                 renewals.pexpire(f"lock:{number}", 600_000)
             renewals.execute()
-            print(f"| {estimate_ms} | {take_over_ms} | {longest_command_ms(client, move.hand_back)} |")
+            print(f"| {estimate_ms} | {take_over_ms} | {longest_command_ms(client, migration.hand_back)} |")
 
 
 if __name__ == "__main__":

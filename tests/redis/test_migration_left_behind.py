@@ -6,18 +6,18 @@ import pytest
 import redis
 
 from gate import WATCH
-from moves import OLD_REDIS
+from migrations import OLD_REDIS
 from servers import SingleRedis, eventually
 
 
-def test_a_key_that_stayed_at_redis_is_refused_in_any_command_and_only_there(move):
-    old, new = move.start().client(move.old.address), move.client(move.ports[0])
+def test_a_key_that_stayed_at_redis_is_refused_in_any_command_and_only_there(migration):
+    old, new = migration.start().client(migration.old.address), migration.client(migration.ports[0])
     assert new.set("invoices", "first", nx=True, ex=600)
     old.set("fence:monthly", 41)
     old.rpush("permits", 1)
-    move.client(move.old.address, db=1).set("lock:job", "first")
-    move.does("redis", "forget")
-    move.take_over("--db=0", "--observe=0s")
+    migration.client(migration.old.address, db=1).set("lock:job", "first")
+    migration.does("redis", "forget")
+    migration.take_over("--db=0", "--observe=0s")
     for command in [
         ("SET", "invoices", "second", "NX"),
         ("SET", "invoices", "second"),
@@ -33,62 +33,62 @@ def test_a_key_that_stayed_at_redis_is_refused_in_any_command_and_only_there(mov
     with pytest.raises(redis.ResponseError, match="still at the old Redis"):
         new.pipeline().set("lock:a", 1).incr("fence:monthly").execute()
     with pytest.raises(redis.ResponseError, match='"lock:job" of database 1'):
-        move.client(move.ports[1], db=1).set("lock:job", "second", nx=True)
+        migration.client(migration.ports[1], db=1).set("lock:job", "second", nx=True)
 
     batch = new.pipeline(transaction=False).incr("lock:a").incr("fresh").incr("fence:monthly").incr("lock:a")
     first, fresh, refused, second = batch.execute(raise_on_error=False)
     assert (first, fresh, type(refused), second) == (1, 1, redis.ResponseError, 2)
-    move.wait_for_problem('"fence:monthly" of database 0 was not taken over')
+    migration.wait_for_problem('"fence:monthly" of database 0 was not taken over')
     old.delete("invoices")
     assert new.set("invoices", "second", nx=True)
 
-    move.hand_back()
-    move.take_over("--match=*", "--observe=0s")
+    migration.hand_back()
+    migration.take_over("--match=*", "--observe=0s")
     assert new.incr("fence:monthly") == 42
 
 
-def test_only_new_keys_outside_the_patterns_depend_on_the_old_redis(move):
-    new = move.start().client(move.ports[0])
-    move.take_over()
+def test_only_new_keys_outside_the_patterns_depend_on_the_old_redis(migration):
+    new = migration.start().client(migration.ports[0])
+    migration.take_over()
     assert new.incr("known") == 1
-    move.old.nodes[move.old.address].send_signal(signal.SIGSTOP)
+    migration.old.nodes[migration.old.address].send_signal(signal.SIGSTOP)
     with pytest.raises(redis.ResponseError, match="remove --redis-upstream"):
         new.incr("unknown")
     assert (new.incr("known"), new.incr("lock:unknown")) == (2, 1)
-    move.old.thaw(move.old.address)
+    migration.old.thaw(migration.old.address)
     assert eventually("the old Redis", lambda: new.incr("unknown")) == 1
 
-    move.old.address.ask("ACL", "SETUSER", "default", "resetkeys", "~lock*", "~holdfast:move:*")
+    migration.old.address.ask("ACL", "SETUSER", "default", "resetkeys", "~lock*", "~holdfast:move:*")
     with pytest.raises(redis.ResponseError, match="needs EXISTS on all keys"):
         new.incr("forbidden")
-    move.old.address.ask("ACL", "SETUSER", "default", "(+exists ~*)")
+    migration.old.address.ask("ACL", "SETUSER", "default", "(+exists ~*)")
     assert new.incr("forbidden") == 1
-    assert 'needs the key "forbidden"' in move.refused_hand_back()
+    assert 'needs the key "forbidden"' in migration.refused_hand_back()
 
 
-def test_another_redis_does_not_say_that_a_key_is_absent(move, keep):
-    move.start().old.address.ask("SET", "fence:monthly", 41)
-    move.take_over()
+def test_another_redis_does_not_say_that_a_key_is_absent(migration, keep):
+    migration.start().old.address.ask("SET", "fence:monthly", 41)
+    migration.take_over()
     other = keep(SingleRedis())
     other.start(OLD_REDIS)
-    move.restart(move.ports[2:], f"--redis-upstream=redis://{other.address}")
-    move.wait_for_problem("a different Redis")
-    eventually("the node", lambda: move.ports[2].ask("INCR", "lock:fence"))
+    migration.restart(migration.ports[2:], f"--redis-upstream=redis://{other.address}")
+    migration.wait_for_problem("a different Redis")
+    eventually("the node", lambda: migration.ports[2].ask("INCR", "lock:fence"))
     with pytest.raises(redis.ResponseError, match="a different Redis"):
-        move.ports[2].ask("INCR", "fence:monthly")
+        migration.ports[2].ask("INCR", "fence:monthly")
 
 
-def test_a_lock_in_another_database_stops_the_take_over(move):
-    move.start().client(move.ports[0], db=1).set("lock:job", "token", nx=True, ex=600)
-    assert "add --db 1" in move.refusal("--db=0", "--dry-run")
+def test_a_lock_in_another_database_stops_the_take_over(migration):
+    migration.start().client(migration.ports[0], db=1).set("lock:job", "token", nx=True, ex=600)
+    assert "add --db 1" in migration.refusal("--db=0", "--dry-run")
 
 
-def test_a_lock_that_is_taken_after_the_scan_moves_although_a_cache_is_flushed_then(move, threads):
-    old = move.behind_a_gate().start().client(move.old.address)
+def test_a_lock_that_is_taken_after_the_scan_moves_although_a_cache_is_flushed_then(migration, threads):
+    old = migration.behind_a_gate().start().client(migration.old.address)
     old.set("lock:early", "first")
-    with move.gate.stop_at(WATCH) as stop:
-        taken_over = threads.submit(move.take_over)
+    with migration.gate.stop_at(WATCH) as stop:
+        taken_over = threads.submit(migration.take_over)
         stop.wait()
         old.pipeline(transaction=False).set("lock:late", "first").select(1).flushdb().execute()
     taken_over.result()
-    assert not move.ports[0].ask("SET", "lock:late", "second", "NX")
+    assert not migration.ports[0].ask("SET", "lock:late", "second", "NX")

@@ -23,7 +23,7 @@ def without(*commands):
 MANAGED = without("PSYNC", "SYNC", "CONFIG", "DEBUG", "MONITOR")
 
 
-class Move(Holdfast):
+class Migration(Holdfast):
     def __init__(self):
         super().__init__(BINARY)
         self.old = self.enter_context(SingleRedis())
@@ -86,8 +86,8 @@ class Move(Holdfast):
         return self.does("redis", "status", via=via)
 
     def store(self, index):
-        with urllib.request.urlopen(f"http://{self.http[index]}/v1/cluster") as answer:
-            return json.load(answer)["redis_store"]
+        with urllib.request.urlopen(f"http://{self.http[index]}/v1/cluster") as response:
+            return json.load(response)["redis_store"]
 
     def wait_for_problem(self, words):
         eventually(f"a problem with {words!r}", lambda: words in self.run("redis", "status").stdout)

@@ -10,14 +10,14 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManager;
 
 /** A directory with ca.crt, and optionally tls.crt, tls.key and revoked.crl. */
-public final class CertificateFolder {
-    private CertificateFolder() {}
+public final class CertificateDirectory {
+    private CertificateDirectory() {}
 
-    public static Supplier<SSLContext> open(Path folder) {
-        Path authorities = folder.resolve("ca.crt");
-        Path chain = folder.resolve("tls.crt");
-        Path key = folder.resolve("tls.key");
-        Path revoked = folder.resolve("revoked.crl");
+    public static Supplier<SSLContext> open(Path directory) {
+        Path authorities = directory.resolve("ca.crt");
+        Path chain = directory.resolve("tls.crt");
+        Path key = directory.resolve("tls.key");
+        Path revoked = directory.resolve("revoked.crl");
         return new Reloading<>(List.of(authorities, chain, key, revoked), () -> {
             try {
                 TrustManager[] trust = {new NodeTrust(authorities, revoked)};
@@ -28,7 +28,7 @@ public final class CertificateFolder {
                 context.init(identity, trust, null);
                 return context;
             } catch (GeneralSecurityException e) {
-                throw new IllegalArgumentException("The certificates in " + folder + " are unusable: " + e, e);
+                throw new IllegalArgumentException("The certificates in " + directory + " are unusable: " + e, e);
             }
         });
     }
