@@ -96,6 +96,31 @@ async fn a_process_outside_the_group_gets_one_sigterm_and_only_after_its_parent_
 }
 
 #[tokio::test]
+async fn an_orphan_that_has_had_sigterm_from_timeout_gets_no_second_one() {
+    let cases = [
+        (&NO_KILL[..], "timeout 1h sh @step; echo finished"),
+        (&["--kill-after", "10m", "--signal-main-only"], "exec timeout 1h sh @step"),
+    ];
+    for (options, script) in cases {
+        let jobs = Jobs::new().await;
+        // Both workers are adopted together, after the first one has handled the signal from `timeout`.
+        jobs.write(
+            "step",
+            "trap 'until [ -s @pid.got ] || [ ! -e @work ]; do sleep 0.02; done; exit' TERM
+            @work pid stubborn & setsid @work outsider & wait",
+        );
+        let child = jobs.lock(options, script).spawn().unwrap();
+        jobs.notes.pid("pid").await;
+        jobs.notes.pid("outsider").await;
+        signal(child.id().unwrap(), libc::SIGTERM);
+        jobs.notes.line("outsider.got").await;
+        std::fs::remove_file(jobs.notes.path("work")).unwrap();
+        status(child).await;
+        assert_eq!(jobs.sigterms("pid"), 1, "{script}");
+    }
+}
+
+#[tokio::test]
 async fn a_suspended_process_outside_the_group_is_resumed_to_handle_sigterm() {
     let jobs = Jobs::new().await;
     let child = jobs.lock(&NO_KILL, "setsid @work pid & wait").spawn().unwrap();

@@ -15,6 +15,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use holdfast_os::Process;
 
 use super::system::{self, Pid};
+use crate::output::exit::note;
 
 /// The descendants of this process.
 #[derive(Clone)]
@@ -71,10 +72,16 @@ impl OtherChildren {
 }
 
 impl Descendants {
-    /// Must be called before the watchdog and the command start. Returns `None` if there is no usable `/proc`.
+    /// Must be called before the watchdog and the command start. Returns `None` without a usable `/proc` or enough memory.
     pub(crate) fn new(marker: String, other_children: OtherChildren) -> Option<Self> {
         let supervisor = holdfast_os::own_process()?;
-        let roles = Roles::new().ok()?;
+        let warn = |error: &io::Error| {
+            note(&format!(
+                "cannot allocate memory to track the job's processes ({error}), so only the command's group can be \
+                 stopped. Check `ulimit -v`"
+            ));
+        };
+        let roles = Roles::new().inspect_err(warn).ok()?;
         holdfast_os::set_tag(supervisor.pid, tag(&supervisor, Role::Job));
         Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles })
     }
@@ -142,7 +149,8 @@ impl Descendants {
 
     fn assign_role(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
         let role = self.classify(process, group, scan)?;
-        let is_signalled = scan == Scan::AfterFirstSignal && self.may_be_cleanup(process, group);
+        let is_signalled = handles_sigterm_from_timeout(process)
+            || (scan == Scan::AfterFirstSignal && self.may_be_cleanup(process, group));
         let role = self.roles.assign(process, role, is_signalled);
         if role == Role::Daemon {
             // Its next child may start a session and lose its parent between two scans.
@@ -220,6 +228,15 @@ impl Descendants {
             Scan::AfterFirstSignal => self.roles.of_session(orphan.session).unwrap_or(Role::Job),
         }
     }
+}
+
+/// Whether a process handles SIGTERM and is in a group that `timeout` leads. `timeout` passes a signal on to that whole
+/// group, so a process whose parent dies of it has had the signal too.
+fn handles_sigterm_from_timeout(process: &Process) -> bool {
+    process.handles(libc::SIGTERM)
+        && process.group != process.pid
+        && holdfast_os::find_process(process.group)
+            .is_some_and(|leader| leader.has_name("timeout") && !leader.is_zombie)
 }
 
 /// The [tag](holdfast_os::set_tag) for the processes that have this role under this supervisor. Only a supervisor has
