@@ -8,6 +8,7 @@ pub(super) const CHECK_ENDPOINTS: &str =
     "Check that the cluster is running and that --endpoints (HOLDFAST_ENDPOINTS) lists its nodes.";
 const CHECK_STATUS: &str = "`holdfast cluster status` shows which nodes are reachable.";
 const CHECK_READINESS: &str = "`holdfast cluster status` shows the cause, and which nodes are ready.";
+const CHECK_DISK: &str = "Try again. If the error persists, check the node's log for a full or slow disk.";
 /// How the client library begins the description of a failed connection.
 const NOT_CONNECTED: &str = "cannot connect: ";
 
@@ -53,7 +54,9 @@ pub(crate) fn with_effect(unanswered: &Unanswered, effect: &str, alternative: Op
         let cause = "the cluster has no leader; it needs a majority of its nodes to run and reach each other";
         (cause, CHECK_STATUS, alternative)
     } else if let Some((reason, code)) = &node_error {
-        (reason.as_str(), advice_for(code), None)
+        // `cluster status` cannot help with a node that is still starting.
+        let advice = if reason.contains("still opening") { CHECK_DISK } else { advice_for(code) };
+        (reason.as_str(), advice, None)
     } else if failures().any(|failure| failure.starts_with("no response within")) {
         let cause = "no node responded in time; the cluster may have lost its majority, or be overloaded or unreachable";
         (cause, CHECK_STATUS, alternative)
@@ -214,6 +217,13 @@ mod tests {
         }
         let said = vec![("a:1".into(), full.into())];
         assert!(!may_lack_quorum(&Unanswered { may_have_happened: false, said }));
+    }
+
+    #[test]
+    fn the_advice_for_a_node_that_is_still_starting_points_to_its_disk() {
+        let text =
+            of(&[DEAD, "This node is still opening its data directory. Try another node. (no_leader)"]);
+        assert!(text.contains("full or slow disk") && !text.contains("cluster status"), "{text}");
     }
 
     #[test]
