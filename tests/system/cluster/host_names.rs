@@ -145,6 +145,26 @@ async fn a_node_that_restarts_without_dns_waits_for_it() {
 }
 
 #[tokio::test]
+async fn a_follower_that_restarts_without_dns_is_never_ready_before_it_can_reach_the_leader() {
+    let Some(dns) = NameServer::start("options timeout:1 attempts:1").await else { return };
+    let cluster = named_cluster(&dns, &[]).await;
+    cluster.ready().await;
+    let follower = cluster.node(cluster.others(cluster.leader().await)[0]);
+    follower.kill();
+    dns.stop_responding();
+    follower.start();
+    eventually(PATIENCE, "the follower has caught up, and waits only for DNS", async || {
+        let response = follower.client().get("/readyz?verbose").await.ok()?;
+        let checks = response.body.to_string();
+        assert!(!response.is_ok(), "{checks}");
+        (checks.contains("DNS lookup has not succeeded") && !checks.contains("catching up")).then_some(())
+    })
+    .await;
+    dns.respond_after(Duration::ZERO);
+    follower.ready(PATIENCE).await;
+}
+
+#[tokio::test]
 async fn a_foreign_node_at_a_last_known_address_is_a_split_brain_only_if_dns_confirms_the_address() {
     let Some(dns) = NameServer::start("options timeout:2 attempts:1").await else { return };
     let mut cluster = named_cluster(&dns, &[]).await;

@@ -28,6 +28,12 @@ impl AddressBook {
 }
 
 impl Transport for AddressBook {
+    fn has_address(&self, peer: &PeerAddress) -> bool {
+        let listed =
+            self.listed.get(&peer.node).map(|addr| PeerAddress { node: peer.node, addr: addr.clone() });
+        self.transport.has_address(peer) || listed.is_some_and(|listed| self.transport.has_address(&listed))
+    }
+
     fn wait_for_dns(&self, to: &PeerAddress, patience: Duration) -> BoxFuture<'static, Result<(), String>> {
         self.transport.wait_for_dns(to, patience)
     }

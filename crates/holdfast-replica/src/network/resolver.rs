@@ -137,6 +137,14 @@ impl Resolver {
         }
     }
 
+    /// Whether `address` needs no lookup, or has a last known address.
+    pub(super) fn has_address(&self, address: &str) -> bool {
+        let names = self.names.lock().expect("no holder panics");
+        let state = split(address).and_then(|(host, _)| names.get(host));
+        address.parse::<SocketAddr>().is_ok()
+            || state.is_some_and(|state| !state.borrow().addresses.is_empty())
+    }
+
     /// Starts a lookup of the host in `address`, or joins the one in flight.
     pub(super) fn start(&self, address: &str) -> Result<Lookup, LookupError> {
         let (host, port) = split(address).ok_or_else(|| LookupError::Failed {

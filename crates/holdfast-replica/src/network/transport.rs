@@ -99,6 +99,10 @@ impl Transport for TcpTransport {
         .boxed()
     }
 
+    fn has_address(&self, peer: &PeerAddress) -> bool {
+        self.peering.resolver.has_address(&peer.addr)
+    }
+
     fn wait_for_dns(&self, to: &PeerAddress, patience: Duration) -> BoxFuture<'static, Result<(), String>> {
         let (resolver, address) = (self.peering.resolver.clone(), to.addr.clone());
         async move {

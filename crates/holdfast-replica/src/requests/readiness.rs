@@ -84,7 +84,11 @@ impl<R: Runtime> Components<R> {
                 failure: self.storage.space.is_short().then(|| "the node is low on disk space".into()),
                 detail: format!("{} bytes free, {SPACE_BYTES_MIN} needed", self.storage.space.free_bytes()),
             },
-            Check { kind: CheckKind::Leader, failure: self.missing_leader(), detail: self.describe_leader() },
+            Check {
+                kind: CheckKind::Leader,
+                failure: self.unresolved_leader().or_else(|| self.missing_leader()),
+                detail: self.describe_leader(),
+            },
             Check {
                 kind: CheckKind::Recovery,
                 failure: (!is_registered && !self.node.is_refused())
@@ -93,6 +97,22 @@ impl<R: Runtime> Components<R> {
             },
             Check { kind: CheckKind::Diverged, failure: divergence, detail: String::new() },
         ]
+    }
+
+    /// A node that restarts without DNS still receives heartbeats, but cannot forward requests.
+    fn unresolved_leader(&self) -> Option<String> {
+        let leader = match self.consensus.leadership.leader() {
+            Leader::Me(_) => return None,
+            Leader::Other(leader) => leader,
+            Leader::Nobody(_) => self.consensus.leadership.unreachable_leader()?,
+        };
+        (!self.transport.has_address(&leader)).then(|| {
+            format!(
+                "this node cannot reach the leader, node {}, at {}, because the DNS lookup has not succeeded yet. Check the \
+                 name, and the name servers in /etc/resolv.conf",
+                leader.node, leader.addr
+            )
+        })
     }
 
     pub(super) fn missing_leader(&self) -> Option<String> {

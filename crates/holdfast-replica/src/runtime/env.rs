@@ -216,6 +216,11 @@ pub trait Transport: Send + Sync + 'static {
         let _ = (to, patience);
         Box::pin(std::future::ready(Ok(())))
     }
+
+    /// Whether the peer has an IP address, or a host name that has been resolved at least once.
+    fn has_address(&self, _peer: &PeerAddress) -> bool {
+        true
+    }
 }
 
 /// Handles calls from peers.
