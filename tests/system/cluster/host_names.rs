@@ -165,6 +165,18 @@ async fn a_follower_that_restarts_without_dns_is_never_ready_before_it_can_reach
 }
 
 #[tokio::test]
+async fn a_node_joins_although_each_lookup_outlasts_its_first_attempt() {
+    let Some(dns) = NameServer::start("options timeout:30").await else { return };
+    let mut cluster = cluster_at(&[machine(1)]).await;
+    dns.set(&name_of(1), &[machine(1)]);
+    // The result arrives in the pause after an attempt of 10 s.
+    dns.respond_after(Duration::from_millis(10_100));
+    add_node(&mut cluster, 2, machine(2), vec![format!("--join=http://n1.test:{CLIENT_PORT}")]);
+    cluster.start_all();
+    cluster.node(2).ready(PATIENCE).await;
+}
+
+#[tokio::test]
 async fn a_foreign_node_at_a_last_known_address_is_a_split_brain_only_if_dns_confirms_the_address() {
     let Some(dns) = NameServer::start("options timeout:2 attempts:1").await else { return };
     let mut cluster = named_cluster(&dns, &[]).await;

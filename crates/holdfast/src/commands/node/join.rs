@@ -6,8 +6,9 @@ use holdfast_client::api::ErrorCode;
 use holdfast_client::{CallError, Client, Credentials};
 use holdfast_server::Candidate;
 
-/// How long one round of asking all members may take.
-const ROUND: Duration = Duration::from_secs(10);
+/// How long the first round of asking all members may take. The time then doubles, so that a slow DNS lookup fits into a round.
+const FIRST_ROUND: Duration = Duration::from_secs(10);
+const ROUND_MAX: Duration = Duration::from_secs(80);
 /// The timeout for checking that a directory with data belongs to the cluster.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(300);
@@ -15,12 +16,12 @@ const PAUSE: Duration = Duration::from_millis(300);
 /// Retries the join request until a member accepts it. A node with data is already a member, and only verifies the
 /// cluster id.
 pub(crate) async fn join(candidate: Candidate) -> Result<(), String> {
-    let client = client(&candidate, if candidate.cluster.is_some() { CHECK_TIMEOUT } else { ROUND })?;
     if let Some(own) = &candidate.cluster {
-        return check_cluster(&client, own).await;
+        return check_cluster(&client(&candidate, CHECK_TIMEOUT)?, own).await;
     }
+    let mut round = FIRST_ROUND;
     loop {
-        let error = match client.join_cluster(&candidate.request).await {
+        let error = match client(&candidate, round)?.join_cluster(&candidate.request).await {
             Ok(_) => {
                 tracing::info!(
                     node_id = candidate.request.id,
@@ -36,6 +37,7 @@ pub(crate) async fn join(candidate: Candidate) -> Result<(), String> {
             }
             error => tracing::warn!(%error, urls = ?candidate.urls, "cannot join the cluster yet; retrying"),
         }
+        round = (round * 2).min(ROUND_MAX);
         tokio::time::sleep(PAUSE).await;
     }
 }
