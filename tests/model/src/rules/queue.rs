@@ -156,6 +156,11 @@ impl Model {
         let present_until = self.now + PRESENT_MS;
         match self.nodes.iter_mut().find(|node| node.id == id) {
             Some(node) if boot < node.boot => return,
+            // No waiter becomes present, except for one that is retrying, which is served at its first lock.
+            Some(node) if boot == node.boot && node.present_until > self.now => {
+                node.present_until = present_until;
+                return;
+            }
             Some(node) => (node.boot, node.present_until) = (boot, present_until),
             None => self.nodes.push(Node { id, boot, present_until }),
         }

@@ -1,8 +1,9 @@
 //! Compares the lock table with the model in edge cases that random scripts rarely reach.
 
 use holdfast_core::{
-    Acquire, AcquireWithOptions, AttemptKey, Batch, ClusterTime, EventKind, HoldOptions, LockTable, Metadata,
-    Op, Origin, Owner, Share, Ttl, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, Batch, Caller, CallerName, ClusterTime,
+    ClusterVersion, EventKind, HoldOptions, Item, LockList, LockTable, Metadata, Op, Origin, Owner, Quota,
+    Share, Ttl, Wait,
 };
 
 use crate::rules::Model;
@@ -20,6 +21,17 @@ fn attempt(person: u8, node: u64) -> Acquire {
     }
 }
 
+/// Returns a function that applies an entry to both, asserts that they agree, and returns the events.
+fn table_and_model() -> impl FnMut(u64, Vec<Op>) -> Vec<EventKind> {
+    let (mut table, mut model) = (LockTable::default(), Model::default());
+    move |now, ops| {
+        let batch = Batch { now: ClusterTime(now), ops };
+        let applied = table.apply(&batch);
+        model.expect(&batch, &applied.outcomes, &applied.events).unwrap();
+        Vec::from_iter(applied.events.into_iter().map(|event| event.what))
+    }
+}
+
 #[test]
 fn a_reader_passes_an_absent_writer_at_the_end_of_a_period_before_a_later_expiry() {
     let options = HoldOptions::new(0, 0, None, Some(1_500)).unwrap();
@@ -31,15 +43,32 @@ fn a_reader_passes_an_absent_writer_at_the_end_of_a_period_before_a_later_expiry
         Op::Acquire(attempt(3, 2)),
         Op::AcquireShare(attempt(4, 1), Share::Shared),
     ];
-    let (mut table, mut model) = (LockTable::default(), Model::default());
-    let mut apply = |now, ops| {
-        let batch = Batch { now: ClusterTime(now), ops };
-        let applied = table.apply(&batch);
-        model.expect(&batch, &applied.outcomes, &applied.events).unwrap();
-        Vec::from_iter(applied.events.into_iter().map(|event| event.what))
-    };
+    let mut apply = table_and_model();
     apply(0, first);
     apply(1_000, vec![Op::NodeHeartbeat { node: 1, boot: 1 }]);
     let events = apply(2_500, Vec::new());
     assert!(matches!(events[..], [EventKind::Acquired { .. }, EventKind::Ended { .. }]), "{events:?}");
+}
+
+#[test]
+fn a_multi_lock_retry_over_its_quota_leaves_its_queues_in_the_requested_order() {
+    let request = |node| {
+        let Acquire { key, owner, ttl, wait, origin, .. } = attempt(2, node);
+        let items = [1, 0].map(|lock: u8| Item {
+            place: AttemptRef { lock: lock_name(lock.into()), key: AttemptKey([10 + lock; 16]) },
+            share: Share::Exclusive,
+        });
+        let items = LockList::new(items.into()).unwrap();
+        let quota = Quota { holds: Some(1), ..Quota::default() };
+        Op::AsCaller {
+            caller: Caller { name: CallerName::new("billing").unwrap(), quota },
+            op: Box::new(Op::AcquireMany(AcquireMany { key, items, owner, ttl, wait, origin })),
+        }
+    };
+    let mut apply = table_and_model();
+    apply(0, vec![Op::RaiseVersion { to: ClusterVersion::SECOND }, Op::Acquire(attempt(1, 1)), request(2)]);
+    // The hold expires while the waiter's node is absent.
+    apply(2_500, vec![Op::NodeHeartbeat { node: 1, boot: 1 }]);
+    let events = apply(2_600, vec![request(1)]);
+    assert!(matches!(events[..], [EventKind::Left(_), EventKind::Left(_)]), "{events:?}");
 }
