@@ -18,6 +18,10 @@ pub use crate::inspect::{AttemptRequest, AttemptState, AttemptStatus, CheckReque
 pub use crate::limits::{
     BODY_LEN_MAX, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX,
 };
+pub use crate::lock_report::{
+    Durations, HoldSummary, HostSummary, LockSummary, LockTotals, NodeList, NodeReport, Overview,
+    PrefixTotals, Timeline, TimelineStep,
+};
 pub use crate::many::{AcquireManyRequest, LockItem, ReleaseManyRequest, RenewManyRequest};
 pub use crate::membership::{
     JoinRequest, Joined, MemberRemoved, RemoveMemberRequest, TransferRequest, Transferred,
@@ -35,10 +39,6 @@ pub use crate::response::{
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,
-};
-pub use crate::survey::{
-    Durations, HoldSummary, HostSummary, LockSummary, LockTotals, NodeList, NodeReport, Overview,
-    PrefixTotals, Timeline, TimelineStep,
 };
 pub use crate::token::{Token, TokenError};
 pub use crate::upstream::{RedisNode, RedisStore};

@@ -120,7 +120,7 @@ fn prepare(options: &DevOptions) -> Result<Prepared, ServeError> {
         }
     };
     let directory = options.data_dir.as_deref().or(temporary.as_ref().map(TempDir::path));
-    let directory = directory.expect("either a folder was given or a temporary one was made");
+    let directory = directory.expect("either a directory was given or a temporary one was created");
     let shape = PortLayout { nodes: options.nodes, base_port: options.base_port };
     shape.check(directory)?;
     let listeners = listeners(&options.host, options.nodes, options.base_port)?;

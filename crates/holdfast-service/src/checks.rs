@@ -22,14 +22,14 @@ use crate::service::Service;
 /// The immediate result of an acquire.
 pub enum AcquireResult<'a, G> {
     /// The caller holds the lock.
-    Granted(Granted<G>),
+    Granted(UndeliveredGrant<G>),
     /// The caller has a place in the queue. A protocol can free its buffers before it awaits this.
     Queued(Queued<'a, G>),
 }
 
 /// A grant that has not been delivered to the client yet.
 #[derive(Debug)]
-pub struct Granted<G> {
+pub struct UndeliveredGrant<G> {
     /// What the client is told.
     pub grant: G,
     /// The grant is given up if this is dropped before [`Delivery::delivered`].
@@ -37,7 +37,7 @@ pub struct Granted<G> {
 }
 
 /// The wait for a lock. It fails if the caller loses its permission. Dropping it leaves the queue.
-pub type Queued<'a, G> = BoxFuture<'a, ServiceResult<Granted<G>>>;
+pub type Queued<'a, G> = BoxFuture<'a, ServiceResult<UndeliveredGrant<G>>>;
 
 impl Service {
     /// Does the work of an operation if the caller may ask for it, and audits the result.

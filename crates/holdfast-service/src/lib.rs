@@ -24,7 +24,7 @@ mod token_hashes;
 
 pub use access::{AuditConfig, AuditLevel, AuditLog, KeySource};
 pub use backups::BackupPlan;
-pub use checks::{AcquireResult, Granted, Queued};
+pub use checks::{AcquireResult, Queued, UndeliveredGrant};
 pub use context::{Authorization, Client, PresentedToken, Protocol, RequestContext};
 pub use error::{ServiceError, ServiceResult};
 /// Backup files, and offline operations on them.

@@ -31,7 +31,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The shared results.
 #[derive(Debug, Default)]
 pub(crate) struct Overview {
-    pub(crate) scans: Scans<(ReportQuery, Consistency), Surveyed>,
+    pub(crate) scans: Scans<(ReportQuery, Consistency), LockReportSnapshot>,
     pub(crate) key_scans: Scans<(Vec<NameRange>, String), KeyPrefixes>,
     /// Separate scans for metrics, so that a scrape does not wait for the console.
     pub(crate) progress_scans: Scans<(), Vec<Progress>>,
@@ -43,7 +43,7 @@ pub(crate) struct Overview {
 
 /// A lock report, with the event sequence number and time of the table snapshot that it was computed from.
 #[derive(Debug)]
-pub(crate) struct Surveyed {
+pub(crate) struct LockReportSnapshot {
     pub(crate) lock_report: LockReport,
     pub(crate) seq: u64,
     pub(crate) at: Instant,

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_caller_gains_nothing_by_many_different_commands() {
+    async fn many_different_commands_give_a_caller_no_extra_turns() {
         let scripts: Vec<_> = (0..100).map(|number| number.to_string()).collect();
         let of_alice = scripts.iter().map(|script| ["alice", script.as_str()]);
         assert_eq!(start_of_last(of_alice.chain([["bob", "keys"]]).collect()).await, 2);

@@ -44,7 +44,7 @@ fn leader_stays(scenario: &mut Scenario, ms: u64) {
 }
 
 #[test]
-fn the_next_priority_stands_in_until_the_preferred_node_is_back_and_no_hold_is_lost() {
+fn the_second_priority_node_leads_until_the_preferred_node_returns_and_no_hold_is_lost() {
     let mut scenario = led_by_the_preferred_node();
     let fence = scenario.hold(SMALL_SITE, 1, 600_000);
     for fault in [

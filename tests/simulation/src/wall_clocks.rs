@@ -21,13 +21,13 @@ thread_local! {
 }
 
 /// The correct Unix time, in milliseconds.
-pub(crate) fn right_ms() -> u64 {
+pub(crate) fn correct_ms() -> u64 {
     FIRST_DAY_MS + executor::now() / MS
 }
 
 /// What the wall clock of the running node shows.
 pub(crate) fn shown_ms() -> u64 {
-    right_ms().saturating_add_signed(match WRONG.get() {
+    correct_ms().saturating_add_signed(match WRONG.get() {
         Wrong::One { node, by_ms } if node == executor::running_on() => by_ms,
         Wrong::All { by_ms } => by_ms,
         Wrong::One { .. } | Wrong::None => 0,

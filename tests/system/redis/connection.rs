@@ -95,7 +95,7 @@ async fn a_client_that_half_closes_gets_its_replies_and_its_release_is_applied()
 }
 
 #[tokio::test]
-async fn a_web_page_runs_no_command() {
+async fn an_http_request_to_the_redis_port_runs_no_command() {
     let cluster = start(1).await;
     let body = "SET pwned 1\r\n*3\r\n$3\r\nSET\r\n$5\r\npwned\r\n$1\r\n1\r\n";
     for head in [

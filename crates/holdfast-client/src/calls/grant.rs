@@ -7,7 +7,7 @@ use crate::model::response::Answer;
 use crate::time::clock::Moment;
 
 /// A confirmed acquire or renewal.
-pub(crate) struct Granted {
+pub(crate) struct ConfirmedGrant {
     /// When the request was sent.
     pub(crate) sent: Moment,
     /// `None` for a multi-lock grant, whose response does not include the owner.
@@ -23,47 +23,47 @@ pub(crate) struct Granted {
 
 /// The body of the response to an acquire or a renewal.
 pub(crate) trait GrantBody: Clone + DeserializeOwned + Send + 'static {
-    fn into_granted(self, sent: Moment) -> Granted;
+    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant;
 }
 
 impl GrantBody for latest::Grant {
-    fn into_granted(self, sent: Moment) -> Granted {
+    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
         let Self { name, owner, token, fence, ttl_ms, max_left_ms, slots, .. } = self;
         let (grants, slots) = (vec![Fenced { name, fence }], vec![slots]);
-        Granted { sent, owner: Some(owner), token, ttl_ms, max_left_ms, grants, slots }
+        ConfirmedGrant { sent, owner: Some(owner), token, ttl_ms, max_left_ms, grants, slots }
     }
 }
 
 impl GrantBody for latest::GrantMany {
-    fn into_granted(self, sent: Moment) -> Granted {
+    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
         let Self { token, ttl_ms, grants, .. } = self;
         let split = |latest::GrantedLock { name, fence, slots }| (Fenced { name, fence }, slots);
         let (grants, slots) = grants.into_iter().map(split).unzip();
-        Granted { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots }
+        ConfirmedGrant { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots }
     }
 }
 
 impl GrantBody for Grant {
-    fn into_granted(self, sent: Moment) -> Granted {
-        Leadership::from(self).into_granted(sent)
+    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
+        Leadership::from(self).into_confirmed(sent)
     }
 }
 
 impl GrantBody for Leadership {
-    fn into_granted(self, sent: Moment) -> Granted {
-        latest::Grant::from(self).into_granted(sent)
+    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
+        latest::Grant::from(self).into_confirmed(sent)
     }
 }
 
 impl GrantBody for GrantMany {
-    fn into_granted(self, sent: Moment) -> Granted {
+    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
         let Self { token, ttl_ms, grants, .. } = self;
-        Granted { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots: Vec::new() }
+        ConfirmedGrant { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots: Vec::new() }
     }
 }
 
-pub(crate) fn granted(response: Answer<impl GrantBody>) -> Granted {
-    response.value.into_granted(response.sent)
+pub(crate) fn granted(response: Answer<impl GrantBody>) -> ConfirmedGrant {
+    response.value.into_confirmed(response.sent)
 }
 
 /// Rejects a grant that belongs to another request, as a faulty proxy or cache may send.

@@ -9,7 +9,7 @@ use holdfast_api::{
 use holdfast_core::{LockName, MANY_MAX, Run};
 use serde_json::Value;
 
-use super::grant::{GrantBody, Granted, granted, verify};
+use super::grant::{ConfirmedGrant, GrantBody, granted, verify};
 use crate::client::Client;
 use crate::http::request::{Request, election_path, lock_name, lock_path};
 use crate::http::retry::RetryPolicy;
@@ -122,7 +122,7 @@ impl Client {
         target: &Target,
         token: &Token,
         policy: RetryPolicy,
-    ) -> Result<Granted, CallError> {
+    ) -> Result<ConfirmedGrant, CallError> {
         let request = target.renew(token, None);
         match target {
             Target::One(_) | Target::Election(..) => {

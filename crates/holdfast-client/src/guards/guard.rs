@@ -11,7 +11,7 @@ use super::cleanup::Cleanup;
 use super::error::{LossReason, ReleaseError};
 use super::lease::{Lease, LeaseState};
 use super::renewal::{Renewal, Task, watch_deadline};
-use crate::calls::grant::Granted;
+use crate::calls::grant::ConfirmedGrant;
 use crate::calls::target::Target;
 use crate::model::error::CallError;
 use crate::model::owner::InheritedOwner;
@@ -44,8 +44,8 @@ pub struct Guard {
 }
 
 impl Guard {
-    pub(super) fn new(target: Target, granted: Granted, lease: Arc<Lease>) -> Self {
-        let Granted { sent, owner, token, grants, slots, max_left_ms, .. } = granted;
+    pub(super) fn new(target: Target, granted: ConfirmedGrant, lease: Arc<Lease>) -> Self {
+        let ConfirmedGrant { sent, owner, token, grants, slots, max_left_ms, .. } = granted;
         lease.set_max_hold(sent, max_left_ms);
         lease.fence.get_or_init(|| grants[0].fence);
         let (renewing, watching) = (Task::default(), Task::spawn(watch_deadline(lease.clone())));

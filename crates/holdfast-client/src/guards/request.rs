@@ -13,7 +13,7 @@ use super::error::{AcquireError, LossReason};
 use super::guard::Guard;
 use super::lease::Lease;
 use super::session::Session;
-use crate::calls::grant::{Granted, granted};
+use crate::calls::grant::{ConfirmedGrant, granted};
 use crate::calls::target::Target;
 use crate::client::Client;
 use crate::http::request::lock_name;
@@ -313,7 +313,7 @@ impl LockRequest {
         target: &Target,
         owner: Option<String>,
         in_use: &mut Option<Token>,
-    ) -> Result<Granted, CallError> {
+    ) -> Result<ConfirmedGrant, CallError> {
         let (client, mut acquire) = (&self.client, Acquire { owner, ..self.acquire.clone() });
         let until = acquire.wait.until(client.now());
         loop {
@@ -342,8 +342,9 @@ impl LockRequest {
     }
 
     /// Makes a guard if the lease is certainly still valid, and releases the grant otherwise.
-    async fn guard(&self, target: &Target, mut granted: Granted) -> Result<Guard, AcquireError> {
-        let max_left = |granted: &Granted| granted.max_left_ms.map_or(Duration::MAX, Duration::from_millis);
+    async fn guard(&self, target: &Target, mut granted: ConfirmedGrant) -> Result<Guard, AcquireError> {
+        let max_left =
+            |granted: &ConfirmedGrant| granted.max_left_ms.map_or(Duration::MAX, Duration::from_millis);
         let own_ttl = Duration::from_millis(granted.ttl_ms).min(self.acquire.ttl.unwrap_or(Duration::MAX));
         let ttl = self.session.as_ref().map_or(own_ttl, |session| session.ttl).min(max_left(&granted));
         // A grant from the queue may arrive long after its request was sent. A renewal gives a later moment to count from.
@@ -371,7 +372,7 @@ impl LockRequest {
     async fn confirm(
         &self,
         target: &Target,
-        granted: &mut Granted,
+        granted: &mut ConfirmedGrant,
         ttl: Duration,
     ) -> Result<(), AcquireError> {
         let until = local_deadline(self.client.now(), ttl).min(self.client.policy().until);

@@ -12,7 +12,7 @@ use crate::rerun;
 const HOUR: Duration = Duration::from_secs(3_600);
 
 #[test]
-fn the_crowds_pass_with_256_descriptors() {
+fn the_tests_with_many_waiters_pass_with_256_file_descriptors() {
     let mut wrapper = Command::new("sh");
     wrapper.args(["-c", r#"ulimit -n 256 && exec "$@""#, "sh"]);
     rerun::assert_passes(wrapper, &["crowd::", "--ignored", "--test-threads=1"], 2);

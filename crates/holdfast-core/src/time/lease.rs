@@ -96,7 +96,7 @@ mod tests {
 
     /// Nearly every hold has its own lease, so the other variants must not make `Lease` larger.
     #[test]
-    fn a_lease_is_no_larger_than_its_own_variant() {
+    fn the_lease_enum_has_the_size_of_a_lease_span() {
         assert_eq!(size_of::<Lease>(), size_of::<LeaseSpan>());
     }
 }

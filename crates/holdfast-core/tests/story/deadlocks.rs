@@ -69,7 +69,7 @@ fn a_cycle_through_a_waiter_for_many_is_found() {
 }
 
 #[test]
-fn an_attempt_at_many_that_closes_a_cycle_is_refused() {
+fn a_multi_lock_acquire_that_would_deadlock_is_rejected() {
     let mut story = Story::default();
     story.grants(0, acquire(ALICE, "a"));
     story.grants(0, acquire(BOB, "b"));
@@ -181,7 +181,7 @@ fn the_attempts_of_a_session_are_one_party() {
 }
 
 #[test]
-fn a_label_outside_of_the_session_is_another_party() {
+fn deadlock_detection_distinguishes_a_session_from_its_owners_other_attempts() {
     let mut story = Story::default();
     let id = story.keeps(0, open_session(ALICE, 600_000)).id;
     story.grants(0, acquire(ALICE, "a").session(id));

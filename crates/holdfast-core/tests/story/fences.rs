@@ -116,7 +116,7 @@ fn table_after(fence: u64) -> LockTable {
 }
 
 #[test]
-fn the_last_fence_is_the_last_grant() {
+fn no_lock_is_granted_once_the_fence_counter_is_exhausted() {
     let mut story = Story::default();
     story.table = table_after(Fence::MAX.0 - 1);
     assert_eq!(story.grants(0, acquire(ALICE, "db")).fence, Fence::MAX);

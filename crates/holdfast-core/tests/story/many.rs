@@ -333,7 +333,7 @@ fn an_unclaimed_grant_of_many_with_a_forced_lock_ends_the_attempt() {
 }
 
 #[test]
-fn a_claimed_grant_of_many_survives_a_force_of_one_lock() {
+fn a_claimed_multi_lock_grant_survives_a_force_release_of_one_lock() {
     let mut story = Story::default();
     granted(&mut story, 0, acquire_many(ALICE, &["a", "b"]));
     queued(&mut story, 0, acquire_many(BOB, &["a", "b"]).wait_ms(WAIT_MS));

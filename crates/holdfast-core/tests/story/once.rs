@@ -127,7 +127,7 @@ fn a_grant_taken_back_after_the_run_completed_ends_with_already_done() {
 }
 
 #[test]
-fn a_lock_with_only_a_period_is_free_and_then_forgotten() {
+fn a_completed_once_run_frees_the_lock_and_is_forgotten_after_its_period() {
     let mut story = Story::default();
     story.grants(0, run(ALICE).permits(1, 3));
     story.does(10, &release(ALICE, "nightly").done()).unwrap();

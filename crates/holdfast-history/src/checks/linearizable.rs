@@ -243,7 +243,7 @@ mod against_trying_everything {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
         #[test]
-        fn the_walk_matches_an_exhaustive_search(reads in reads()) {
+        fn the_linearizability_check_matches_an_exhaustive_search(reads in reads()) {
             let mut story = Story::default();
             for Read { from, span, what } in reads {
                 let during = from..from + span;

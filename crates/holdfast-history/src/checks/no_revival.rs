@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_beside_the_release_may_see_either() {
+    fn a_read_concurrent_with_a_release_may_see_the_lock_held_or_free() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.releases("a", 20..30).released(1);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_from_before_the_grant_ends_nothing() {
+    fn a_grant_after_a_rejected_acquire_is_not_a_revived_hold() {
         let mut story = Story::default();
         story.acquires("b", 0..5, 100).granted(1);
         story.acquires("a", 10..15, 1_000).held_by("b", 1);
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_comes_back_beside_another_is_found() {
+    fn an_expired_shared_hold_that_reappears_is_found() {
         let mut story = Story::default();
         story.reader("a", 0..5, 100).granted(1);
         story.reader("b", 10..15, 5_000).granted(2);

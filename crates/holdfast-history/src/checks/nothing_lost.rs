@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewed_hold_is_looked_for_until_its_new_end() {
+    fn a_hold_that_disappears_during_its_renewed_lease_is_found() {
         let mut story = Story::default();
         story.acquires("a", 0..5, 1_000).granted(1);
         story.renews("a", 900..905).granted((1, 1_000));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_a_read_does_not_show_beside_another_is_lost() {
+    fn a_live_shared_hold_missing_from_a_read_is_found() {
         let mut story = Story::default();
         story.reader("a", 0..5, 1_000).granted(1);
         story.reader("b", 10..15, 5_000).granted(2);
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn permits_that_become_fewer_are_found() {
+    fn a_hold_that_loses_permits_is_found() {
         let mut story = Story::default();
         story.takes((3, 5), "a", 0..5, 1_000).granted(1);
         story.reads(10..20).sees_shares(&[("a", 1, Share::Permits(3))]);

@@ -13,7 +13,7 @@ use crate::verdict::{Check, Violation};
 
 /// A span of time in which a client may believe that it holds the lock.
 #[derive(Clone, Copy, Debug)]
-struct Belief<'a, 'b> {
+struct AssumedHold<'a, 'b> {
     from: u64,
     until: u64,
     hold: &'b Hold<'a>,
@@ -22,30 +22,31 @@ struct Belief<'a, 'b> {
 
 pub(super) fn check(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
     let mut violations: Vec<_> = lock.reads.iter().filter_map(|read| seen_too_many(lock, read)).collect();
-    // For each hold, the belief that lasts longest so far.
-    let mut current: BTreeMap<u64, Belief<'_, '_>> = BTreeMap::new();
-    for belief in beliefs(lock, clock) {
-        current.retain(|_, other| other.until > belief.from);
-        let others = current.values().filter(|other| !other.hold.is_compatible(belief.hold));
-        let other =
-            others.filter(|other| other.hold.fence != belief.hold.fence).max_by_key(|other| other.until);
+    // For each hold, the assumed hold that lasts longest so far.
+    let mut current: BTreeMap<u64, AssumedHold<'_, '_>> = BTreeMap::new();
+    for assumed_hold in assumed_holds(lock, clock) {
+        current.retain(|_, other| other.until > assumed_hold.from);
+        let others = current.values().filter(|other| !other.hold.is_compatible(assumed_hold.hold));
+        let other = others
+            .filter(|other| other.hold.fence != assumed_hold.hold.fence)
+            .max_by_key(|other| other.until);
         if let Some(other) = other {
             violations.push(Violation::new(
                 Check::OneHolder,
-                overlap(other, &belief),
-                &[other.by, belief.by],
+                overlap(other, &assumed_hold),
+                &[other.by, assumed_hold.by],
             ));
         }
-        let known = current.entry(belief.hold.fence).or_insert(belief);
-        if known.until < belief.until {
-            *known = belief;
+        let known = current.entry(assumed_hold.hold.fence).or_insert(assumed_hold);
+        if known.until < assumed_hold.until {
+            *known = assumed_hold;
         }
-        violations.extend(too_many_permits(lock, &current, &belief));
+        violations.extend(too_many_permits(lock, &current, &assumed_hold));
     }
     violations
 }
 
-fn overlap(one: &Belief<'_, '_>, other: &Belief<'_, '_>) -> String {
+fn overlap(one: &AssumedHold<'_, '_>, other: &AssumedHold<'_, '_>) -> String {
     let (from, until) = (one.from.max(other.from), one.until.min(other.until));
     format!(
         "fences {} and {} are both believed to be held for {}, starting at {}",
@@ -59,13 +60,13 @@ fn overlap(one: &Belief<'_, '_>, other: &Belief<'_, '_>) -> String {
 /// Clients whose leases overlap all held the lock at the latest of their grants, so their permits must fit the limit then.
 fn too_many_permits(
     lock: &Lock<'_>,
-    current: &BTreeMap<u64, Belief<'_, '_>>,
-    latest: &Belief<'_, '_>,
+    current: &BTreeMap<u64, AssumedHold<'_, '_>>,
+    latest: &AssumedHold<'_, '_>,
 ) -> Option<Violation> {
-    let holds: Vec<&Hold<'_>> = current.values().map(|belief| belief.hold).collect();
+    let holds: Vec<&Hold<'_>> = current.values().map(|assumed_hold| assumed_hold.hold).collect();
     let (out, limit) = permits_beyond_limit(lock, &holds)?;
     let what = format!("{out} permits of {limit} are believed to be held at {}", ms(latest.from));
-    let operations: Vec<_> = current.values().map(|belief| belief.by).collect();
+    let operations: Vec<_> = current.values().map(|assumed_hold| assumed_hold.by).collect();
     Some(Violation::new(Check::OneHolder, what, &operations))
 }
 
@@ -77,8 +78,8 @@ fn permits_beyond_limit(lock: &Lock<'_>, holds: &[&Hold<'_>]) -> Option<(u64, u6
 }
 
 /// The intervals in which clients may believe that they hold the lock, sorted by start time.
-fn beliefs<'a, 'b>(lock: &'b Lock<'a>, clock: Clock) -> Vec<Belief<'a, 'b>> {
-    let mut beliefs = Vec::new();
+fn assumed_holds<'a, 'b>(lock: &'b Lock<'a>, clock: Clock) -> Vec<AssumedHold<'a, 'b>> {
+    let mut assumed_holds = Vec::new();
     for hold in &lock.holds {
         let Some(attempt) = lock.attempt_of(hold) else { continue };
         for call in &attempt.calls {
@@ -87,12 +88,12 @@ fn beliefs<'a, 'b>(lock: &'b Lock<'a>, clock: Clock) -> Vec<Belief<'a, 'b>> {
             };
             let (from, until) = (call.completed, attempt.lease_end_min(call, ttl_ms, clock));
             if from < until {
-                beliefs.push(Belief { from, until, hold, by: call });
+                assumed_holds.push(AssumedHold { from, until, hold, by: call });
             }
         }
     }
-    beliefs.sort_by_key(|belief| belief.from);
-    beliefs
+    assumed_holds.sort_by_key(|assumed_hold| assumed_hold.from);
+    assumed_holds
 }
 
 fn seen_too_many(lock: &Lock<'_>, read: &Read<'_>) -> Option<Violation> {

@@ -29,13 +29,13 @@ pub(super) fn can_be_seen(history: &History) -> bool {
 pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Violation> {
     let times = HealthyTimes::of(history);
     let waiters = Waiters::of(lock, clock);
-    let newcomers = Newcomers::of(lock);
+    let granted_attempts = GrantedAttempts::of(lock);
     let mut violations: BTreeMap<(u64, u64), Violation> = BTreeMap::new();
     for read in lock.operations.iter().filter(|read| !queue_seen(read).is_empty()) {
         let queue = queue_seen(read).iter().filter_map(|owner| waiters.by_owner.get(&**owner));
         let queue: Vec<_> = queue.collect();
         for ahead in &queue {
-            let came_later = newcomers.overtakers(ahead, read).find(|(_, grant)| {
+            let came_later = granted_attempts.overtakers(ahead, read).find(|(_, grant)| {
                 were_all_reached(grant, read, &times) && were_all_claimed(grant, read, history)
             });
             if let Some((call, grant)) = came_later {
@@ -151,14 +151,14 @@ fn queued_until(call: &Operation, clock: Clock) -> Option<QueuedUntil> {
 }
 
 /// All granted attempts, sorted by their first acquire.
-struct Newcomers<'a, 'b> {
+struct GrantedAttempts<'a, 'b> {
     by_asking: Vec<(&'b Hold<'a>, &'a Operation)>,
     /// The lowest fence and the earliest response of each suffix of the list.
     best_since: Vec<(u64, u64)>,
     calls: HashMap<u64, &'a Operation>,
 }
 
-impl<'a, 'b> Newcomers<'a, 'b> {
+impl<'a, 'b> GrantedAttempts<'a, 'b> {
     fn of(lock: &'b Lock<'a>) -> Self {
         let told = |hold: &'b Hold<'a>| {
             let calls = &lock.attempt_of(hold)?.calls;

@@ -20,7 +20,7 @@ struct Lease<'a> {
     until: u64,
     attempt: &'a str,
     /// The owner, if this is a Redis lock whose fence is unknown.
-    taker: Option<&'a str>,
+    redis_owner: Option<&'a str>,
     by: &'a Operation,
 }
 
@@ -42,13 +42,13 @@ fn leases<'a>(lock: &Lock<'a>, clock: Clock) -> Vec<Lease<'a>> {
     let forces = Forces::of(lock);
     let mut leases = Vec::new();
     for (name, attempt) in &lock.attempts {
-        let taker = attempt.acquires().find_map(taker).filter(|_| attempt.fences.is_empty());
+        let redis_owner = attempt.acquires().find_map(redis_owner).filter(|_| attempt.fences.is_empty());
         for call in &attempt.calls {
             let Some(ttl_ms) = call.leased_ms() else { continue };
-            let forced = taker.and_then(|owner| forces.first_against(owner, call));
+            let forced = redis_owner.and_then(|owner| forces.first_against(owner, call));
             let until = attempt.lease_end_min(call, ttl_ms, clock).min(forced.unwrap_or(u64::MAX));
             if call.completed < until {
-                leases.push(Lease { from: call.completed, until, attempt: name, taker, by: call });
+                leases.push(Lease { from: call.completed, until, attempt: name, redis_owner, by: call });
             }
         }
     }
@@ -56,7 +56,7 @@ fn leases<'a>(lock: &Lock<'a>, clock: Clock) -> Vec<Lease<'a>> {
     leases
 }
 
-fn taker(call: &Operation) -> Option<&str> {
+fn redis_owner(call: &Operation) -> Option<&str> {
     match &call.request {
         Request::Take { owner, .. } => Some(owner),
         _ => None,
@@ -94,7 +94,7 @@ fn overlaps(leases: &[Lease<'_>]) -> Vec<Violation> {
     for lease in leases {
         current.retain(|_, other| other.until > lease.from);
         let others = current.values().filter(|other| other.attempt != lease.attempt);
-        for other in others.filter(|other| other.taker.or(lease.taker).is_some()) {
+        for other in others.filter(|other| other.redis_owner.or(lease.redis_owner).is_some()) {
             let pair = (other.attempt.min(lease.attempt), other.attempt.max(lease.attempt));
             violations.entry(pair).or_insert_with(|| overlap(other, lease));
         }
@@ -121,7 +121,7 @@ fn overlap(first: &Lease<'_>, second: &Lease<'_>) -> Violation {
 fn losses(lock: &Lock<'_>, leases: &[Lease<'_>]) -> Vec<Violation> {
     let mut violations = BTreeMap::new();
     for lease in leases {
-        let Some(owner) = lease.taker else { continue };
+        let Some(owner) = lease.redis_owner else { continue };
         let later = &lock.operations[lock.operations.partition_point(|call| call.invoked <= lease.from)..];
         let begun = later.iter().take_while(|call| call.invoked < lease.until);
         let mut during = begun.filter(|call| call.completed < lease.until);
@@ -159,7 +159,7 @@ fn loss(lease: &Lease<'_>, told: &Operation) -> Violation {
 
 /// Finds a request that saw the key again after it was gone, although the attempt set it only once.
 fn revival(attempt: &Attempt<'_>) -> Option<Violation> {
-    let take = attempt.acquires().next().filter(|call| taker(call).is_some())?;
+    let acquire = attempt.acquires().next().filter(|call| redis_owner(call).is_some())?;
     if attempt.acquires().count() > 1 || !attempt.fences.is_empty() {
         return None;
     }
@@ -176,27 +176,29 @@ fn revival(attempt: &Attempt<'_>) -> Option<Violation> {
         ms(end.completed),
         ms(back.invoked)
     );
-    Some(Violation::new(Check::NoRevival, what, &[take, end, back]))
+    Some(Violation::new(Check::NoRevival, what, &[acquire, end, back]))
 }
 
 /// Finds Redis locks that are held despite a rejection, or that have two fences. Reports each once.
 fn extra_effects(lock: &Lock<'_>) -> Vec<Violation> {
-    let takes =
-        lock.operations.iter().filter_map(|take| Some((taker(take)?, (take.redis_lock_fence?, *take))));
-    let mut takes: HashMap<&str, (u64, &Operation)> = takes.collect();
+    let acquires = lock
+        .operations
+        .iter()
+        .filter_map(|acquire| Some((redis_owner(acquire)?, (acquire.redis_lock_fence?, *acquire))));
+    let mut acquires: HashMap<&str, (u64, &Operation)> = acquires.collect();
     let mut violations = Vec::new();
     for call in &lock.operations {
         for holder in call.holders_shown() {
-            let Some(&(fence, take)) = takes.get(&*holder.owner) else { continue };
-            let what = match take.outcome {
+            let Some(&(fence, acquire)) = acquires.get(&*holder.owner) else { continue };
+            let what = match acquire.outcome {
                 Outcome::Refused(_) => format!("a rejected Redis lock has fence {}", holder.fence),
                 _ if fence != holder.fence => {
                     format!("one Redis lock has fences {fence} and {}", holder.fence)
                 }
                 _ => continue,
             };
-            violations.push(Violation::new(Check::OneEffect, what, &[take, call]));
-            takes.remove(&*holder.owner);
+            violations.push(Violation::new(Check::OneEffect, what, &[acquire, call]));
+            acquires.remove(&*holder.owner);
         }
     }
     violations

@@ -15,7 +15,7 @@ const FASTER_TIMES: u64 = 3;
 /// Consecutive slow checks before a transfer.
 const SLOW_CHECKS: u32 = 4;
 /// The minimum time as leader before a slow disk causes a transfer.
-const TENURE_MIN: Duration = Duration::from_secs(10);
+const TIME_AS_LEADER_MIN: Duration = Duration::from_secs(10);
 /// Checks between transfer attempts while the disk is stuck.
 const STUCK_CHECKS: u32 = 10;
 /// Slightly longer than `HANGS_AFTER`, so that followers on the same storage have time to report that they are hung
@@ -55,7 +55,7 @@ impl HealthTracker {
         } else if has_synced {
             self.slow_checks += 1;
         }
-        if self.slow_checks < SLOW_CHECKS || led < TENURE_MIN {
+        if self.slow_checks < SLOW_CHECKS || led < TIME_AS_LEADER_MIN {
             return Verdict::Stay;
         }
         self.slow_checks = 0;

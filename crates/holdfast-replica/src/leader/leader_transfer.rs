@@ -30,7 +30,7 @@ const APPLY_LAG_MAX: u64 = 1_000;
 
 /// Why a voter should not lead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Unfit {
+pub(crate) enum IneligibleReason {
     #[error("does not respond")]
     Silent,
     #[error("is shutting down")]
@@ -43,7 +43,7 @@ pub(crate) enum Unfit {
     Slow(Duration),
 }
 
-impl Unfit {
+impl IneligibleReason {
     /// Whether the node is only slow or lagging, and so is acceptable as a last resort.
     pub(crate) fn is_behind(self) -> bool {
         matches!(self, Self::Lagging(_) | Self::Slow(_))
@@ -77,7 +77,10 @@ impl<R: Runtime> LeaderTransfer<R> {
     }
 
     /// The first candidate that can take over immediately, or why each one cannot.
-    pub(crate) async fn first_fit(&self, candidates: &[PeerAddress]) -> Result<NodeId, Vec<(NodeId, Unfit)>> {
+    pub(crate) async fn first_fit(
+        &self,
+        candidates: &[PeerAddress],
+    ) -> Result<NodeId, Vec<(NodeId, IneligibleReason)>> {
         let mut unfit = Vec::new();
         for candidate in candidates {
             match self.check(candidate).await {
@@ -88,10 +91,10 @@ impl<R: Runtime> LeaderTransfer<R> {
         Err(unfit)
     }
 
-    async fn check(&self, candidate: &PeerAddress) -> Result<(), Unfit> {
+    async fn check(&self, candidate: &PeerAddress) -> Result<(), IneligibleReason> {
         let applied = self.effects.progress.get().position.index;
         let report = R::timeout(REPORT_TIMEOUT, self.reports.of(candidate)).await.ok().flatten();
-        self.check_report(candidate.node, &report.ok_or(Unfit::Silent)?, applied).await
+        self.check_report(candidate.node, &report.ok_or(IneligibleReason::Silent)?, applied).await
     }
 
     /// `applied` is this node's index from before it asked for the report.
@@ -100,19 +103,19 @@ impl<R: Runtime> LeaderTransfer<R> {
         node: NodeId,
         report: &NodeReport,
         applied: u64,
-    ) -> Result<(), Unfit> {
+    ) -> Result<(), IneligibleReason> {
         match report {
-            report if report.is_draining => Err(Unfit::Draining),
-            report if !report.can_store() => Err(Unfit::Stuck),
+            report if report.is_draining => Err(IneligibleReason::Draining),
+            report if !report.can_store() => Err(IneligibleReason::Stuck),
             report if report.applied_index + APPLY_LAG_MAX < applied => {
-                Err(Unfit::Lagging(applied - report.applied_index))
+                Err(IneligibleReason::Lagging(applied - report.applied_index))
             }
             _ => self.check_speed(node).await,
         }
     }
 
     /// Measures the candidate with a new entry. Its report would miss a disk that became slow since the last one.
-    async fn check_speed(&self, candidate: NodeId) -> Result<(), Unfit> {
+    async fn check_speed(&self, candidate: NodeId) -> Result<(), IneligibleReason> {
         let mut metrics = self.consensus.raft.metrics();
         let last = metrics.borrow_watched().last_log_index;
         let timeout =
@@ -128,7 +131,7 @@ impl<R: Runtime> LeaderTransfer<R> {
                 return Ok(());
             }
             if !matches!(R::timeout_at(deadline, metrics.changed()).await, Ok(Ok(()))) {
-                return Err(Unfit::Slow(timeout));
+                return Err(IneligibleReason::Slow(timeout));
             }
         }
     }

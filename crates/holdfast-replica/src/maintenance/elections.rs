@@ -48,7 +48,7 @@ const ATTEMPTS: usize = 10;
 /// A leader that has only lost a connection answers over a new one within this time.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(100);
 
-struct Followed<R: Runtime> {
+struct FollowedLeader<R: Runtime> {
     leader: PeerAddress,
     /// This node's vote for the leader.
     vote: VoteOf<R>,
@@ -150,12 +150,12 @@ impl<R: Runtime> Elections<R> {
     }
 
     /// The current leader, provided that this node has received a leader's message since it started.
-    fn heard_leader(&self) -> Option<Followed<R>> {
+    fn heard_leader(&self) -> Option<FollowedLeader<R>> {
         self.followed().filter(|_| self.consensus.leadership.last_message().is_some())
     }
 
     /// `None` unless this node is a follower that may vote.
-    fn followed(&self) -> Option<Followed<R>> {
+    fn followed(&self) -> Option<FollowedLeader<R>> {
         if !self.bootstrap.may_vote() {
             return None;
         }
@@ -167,7 +167,7 @@ impl<R: Runtime> Elections<R> {
         voters.sort_by_cached_key(|id| (Reverse(self.reports.priority_of(*id)), *id));
         let rank = voters.iter().position(|id| *id == self.node.id)?;
         let addr = members.membership().get_node(&leader)?.addr.clone();
-        Some(Followed {
+        Some(FollowedLeader {
             leader: PeerAddress { node: leader, addr },
             vote: metrics.vote,
             rank: u32::try_from(rank).unwrap_or(u32::MAX),
@@ -182,8 +182,8 @@ impl<R: Runtime> Elections<R> {
     }
 
     /// Requests pre-votes until the vote changes or the leader is heard again.
-    async fn campaign(&self, followed: Followed<R>, ballot: &Ballot<R>) {
-        let Followed { leader, vote, rank, delay } = followed;
+    async fn campaign(&self, followed: FollowedLeader<R>, ballot: &Ballot<R>) {
+        let FollowedLeader { leader, vote, rank, delay } = followed;
         let outdated_candidates = self.outdated_candidates.watch();
         // If this process was paused, heartbeats may be waiting in its sockets.
         R::sleep(HEAD_START).await;

@@ -15,7 +15,7 @@ use openraft_rt::Instant as _;
 use tokio::sync::oneshot;
 
 use crate::apply::effects::Effects;
-use crate::leader::leader_transfer::{LeaderTransfer, Unfit};
+use crate::leader::leader_transfer::{IneligibleReason, LeaderTransfer};
 use crate::leader::reports::Reports;
 use crate::network::compatibility::unsupported_version;
 use crate::network::limits::LOOKUP_SLOW_AFTER;
@@ -426,7 +426,9 @@ impl<R: Runtime> Members<R> {
             messages::OperateCall { may_forward: false, timeout_ms: 0, request: OperatorRequest::Pinned };
         let (lane, kind) = (PeerLane::Forward, CallKind::Operate);
         let response = self.transport.call(&peer, lane, kind, messages::encode(&call), REACH_TIMEOUT).await;
-        response.map(drop).map_err(|_| ChangeRefusal::Unsafe(format!("node {node} {}", Unfit::Silent)))
+        response
+            .map(drop)
+            .map_err(|_| ChangeRefusal::Unsafe(format!("node {node} {}", IneligibleReason::Silent)))
     }
 
     /// Checks the node that an operator specified, or else finds the best one.

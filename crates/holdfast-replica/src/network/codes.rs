@@ -29,7 +29,7 @@ pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
         CallKind::Operate,
         CallKind::Introduce,
         CallKind::FetchEntries,
-        CallKind::Question,
+        CallKind::PeerQuery,
         CallKind::WallClock,
         CallKind::RaftState,
     ];

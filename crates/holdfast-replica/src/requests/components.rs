@@ -28,7 +28,7 @@ use crate::raft::leadership::Leader;
 use crate::requests::keys::numbers::KeyCalls;
 use crate::requests::keys::wall_clocks::WallClockCheck;
 use crate::requests::read_ahead::ReadAhead;
-use crate::requests::read_index::{Asker, Reads};
+use crate::requests::read_index::{ReadOrigin, Reads};
 use crate::runtime::env::{Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
 use crate::runtime::metrics::Metrics;
@@ -156,7 +156,7 @@ impl<R: Runtime> Components<R> {
     pub(crate) async fn read_now(&self) -> Result<ClusterTime, RequestError> {
         let reached = async {
             let asking = request_timing::step::<R>(StepKind::ReadIndex);
-            let point = self.reads.point(Asker::Client).await?;
+            let point = self.reads.point(ReadOrigin::Client).await?;
             drop(asking);
             let _step = request_timing::step::<R>(StepKind::ApplyWait);
             self.effects.progress.wait_for(|progress| progress.position.index >= point.index).await;

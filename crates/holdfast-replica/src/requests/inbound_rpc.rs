@@ -225,7 +225,7 @@ impl<R: Runtime> Service<R> {
         let Consensus { raft, leadership, .. } = &*self.inner.consensus;
         let point = match read_index::point_for_follower(raft, leadership, from, &vote).await {
             Some(point) => Ok(point),
-            None => self.inner.reads.point(read_index::Asker::Follower).await,
+            None => self.inner.reads.point(read_index::ReadOrigin::Follower).await,
         };
         messages::encode(&match point {
             Ok(point) => {
@@ -289,7 +289,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
                         .await
                         .unwrap_or(MALFORMED)
                 }
-                CallKind::Question => {
+                CallKind::PeerQuery => {
                     let handlers = service.inner.peer_message_handlers.read().expect("no holder panics");
                     handlers
                         .iter()
@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_of_a_later_term_than_its_append_commits_nothing() {
+    async fn an_append_whose_commit_id_has_a_later_term_is_rejected() {
         let follower = Follower::start(&Arc::default()).await;
         follower.send_snapshot(5).await;
         follower.append(6..11, 5).await;

@@ -27,7 +27,7 @@ impl<R: Runtime> Replica<R> {
     /// does not respond within `timeout` yields `None`. Sends nothing below cluster version 3.
     pub fn ask_peers(
         &self,
-        question: Bytes,
+        query: Bytes,
         timeout: Duration,
         skipped: &BTreeSet<NodeId>,
     ) -> impl Stream<Item = (NodeId, Option<Bytes>)> + Unpin + Send + use<R> {
@@ -39,7 +39,7 @@ impl<R: Runtime> Replica<R> {
         let calls = asked.map(|peer| {
             let node = peer.node;
             let call =
-                self.0.transport.call(peer, PeerLane::Forward, CallKind::Question, question.clone(), timeout);
+                self.0.transport.call(peer, PeerLane::Forward, CallKind::PeerQuery, query.clone(), timeout);
             call.map(move |response| (node, response.ok()))
         });
         calls.collect::<FuturesUnordered<_>>()

@@ -17,7 +17,7 @@ use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
 use crate::raft::types::BatchBytes;
-use crate::requests::read_index::{Asker, Reads};
+use crate::requests::read_index::{ReadOrigin, Reads};
 use crate::runtime::env::{CallKind, PeerLane, Runtime, Transport};
 use crate::runtime::settings::CALL_TIMEOUT;
 use crate::storage::log::Log;
@@ -64,7 +64,7 @@ impl<R: Runtime> ReadAhead<R> {
         let behind =
             || RequestError::NoLeader("this node cannot write its log, and cannot catch up in memory".into());
         let read = async {
-            let point = self.reads.point(Asker::Client).await?;
+            let point = self.reads.point(ReadOrigin::Client).await?;
             Ok((self.catch_up(point.index).await.ok_or_else(behind)?, point.now))
         };
         R::timeout(CALL_TIMEOUT, read).await.map_err(|_| behind())?

@@ -43,7 +43,7 @@ pub(crate) struct ReadPoint {
 
 /// Who needs a read index.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Asker {
+pub(crate) enum ReadOrigin {
     Client,
     /// Its read is never forwarded again.
     Follower,
@@ -54,7 +54,7 @@ type Reply = oneshot::Sender<Result<ReadPoint, RequestError>>;
 struct Reader<R: Runtime> {
     reply: Reply,
     since: R::Instant,
-    asker: Asker,
+    origin: ReadOrigin,
 }
 
 /// The handle for requesting a read index. Cheap to clone.
@@ -71,10 +71,10 @@ impl<R: Runtime> Clone for Reads<R> {
 
 impl<R: Runtime> Reads<R> {
     /// Returns the index that a read starting now must see.
-    pub(crate) async fn point(&self, asker: Asker) -> Result<ReadPoint, RequestError> {
+    pub(crate) async fn point(&self, origin: ReadOrigin) -> Result<ReadPoint, RequestError> {
         let (reply, receiver) = oneshot::channel();
         let since = R::Instant::now();
-        self.queue.try_send(Reader { reply, since, asker }).map_err(|error| match error {
+        self.queue.try_send(Reader { reply, since, origin }).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => RequestError::overloaded(Overload::Reads, &self.metrics),
             mpsc::error::TrySendError::Closed(_) => RequestError::Closing,
         })?;
@@ -122,7 +122,11 @@ impl<R: Runtime> Rounds<R> {
         let (point, why) = match self.leadership.leader() {
             Leader::Me(_) => (self.local_round().await, "this node has lost its majority"),
             Leader::Other(leader) => {
-                fail_where(waiting, |reader| reader.asker == Asker::Follower, "this node is not the leader");
+                fail_where(
+                    waiting,
+                    |reader| reader.origin == ReadOrigin::Follower,
+                    "this node is not the leader",
+                );
                 if waiting.is_empty() {
                     return;
                 }
@@ -173,7 +177,7 @@ impl<R: Runtime> Rounds<R> {
         let now = R::Instant::now();
         fail_where(
             waiting,
-            |reader| reader.asker == Asker::Follower || reader.since + NO_LEADER_TIMEOUT <= now,
+            |reader| reader.origin == ReadOrigin::Follower || reader.since + NO_LEADER_TIMEOUT <= now,
             why,
         );
         R::sleep(POLL_EVERY).await;

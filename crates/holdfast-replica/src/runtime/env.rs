@@ -163,7 +163,7 @@ pub enum CallKind {
     /// Committed entries, for a follower that cannot write its log.
     FetchEntries = 22,
     /// A request between the Redis ports, since cluster version 3.
-    Question = 23,
+    PeerQuery = 23,
     /// Asks for the wall clock, since cluster version 4.
     WallClock = 24,
     /// Asks for the term, the role and the end of the log. Versions up to 0.5.0 respond with a failure.

@@ -18,7 +18,7 @@ use crate::storage::snapshot_files::{CHUNK_LEN_MAX, SnapshotFiles};
 
 /// The node's initial configuration.
 #[derive(Clone, Debug)]
-pub(super) struct Founding {
+pub(super) struct InitialConfig {
     pub(super) node_id: NodeId,
     pub(super) storage_id: StorageId,
     pub(super) cluster: ClusterId,
@@ -36,12 +36,12 @@ pub(super) struct Founding {
 /// Fills an empty data directory. The identity file is written last, so no node starts from an incomplete directory.
 pub(super) async fn init_data_dir(
     disk: Arc<dyn Disk>,
-    founding: &Founding,
+    initial_config: &InitialConfig,
     table: &LockTable,
 ) -> io::Result<()> {
-    let at = (founding.term, founding.index);
+    let at = (initial_config.term, initial_config.index);
     let InitialRaftState { point, meta, vote } =
-        initial_state::<TokioRuntime>(founding.node_id, at, &founding.members);
+        initial_state::<TokioRuntime>(initial_config.node_id, at, &initial_config.members);
     let (files, _) = SnapshotFiles::open(disk.clone()).await?;
     let mut writer = files.create(point.clone(), meta).await?;
     let mut view = table.snapshot();
@@ -52,13 +52,13 @@ pub(super) async fn init_data_dir(
         }
     }
     writer.finish().await?;
-    let (log, _) = Log::open(disk.clone(), founding.storage_id).await.map_err(io::Error::other)?;
+    let (log, _) = Log::open(disk.clone(), initial_config.storage_id).await.map_err(io::Error::other)?;
     durable(|done| log.set_vote(vote, done)).await?;
     durable(|done| log.purge(point.index, point.id.clone(), done)).await?;
-    let (ancestors, former_members) = (founding.ancestors.clone(), founding.lost.clone());
+    let (ancestors, former_members) = (initial_config.ancestors.clone(), initial_config.lost.clone());
     Lineage { ancestors, former_members, ..Lineage::default() }.save(&*disk).await?;
-    let cluster = founding.cluster.to_string();
-    let Founding { node_id, storage_id, .. } = *founding;
+    let cluster = initial_config.cluster.to_string();
+    let InitialConfig { node_id, storage_id, .. } = *initial_config;
     let identity = Identity::create_in(&*disk, node_id, storage_id, &cluster, table.version()).await;
     identity.map(drop).map_err(io::Error::other)
 }

@@ -12,7 +12,7 @@ use openraft_rt_tokio::TokioRuntime;
 use sha2::{Digest as _, Sha256};
 
 use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
-use crate::start::founding::{Founding, init_data_dir};
+use crate::start::founding::{InitialConfig, init_data_dir};
 use crate::storage::backup::format::{self, BackupHeader, BadBackup};
 use crate::storage::disk::{DataDirError, DirectoryDisk};
 
@@ -151,7 +151,7 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
     let source = fs::File::open(&file).map(io::BufReader::new).map_err(BadBackup::from);
     let (backup, len, mut table) =
         source.and_then(read).map_err(|source| RestoreError::Backup { file, source })?;
-    let founding = reseed::<TokioRuntime>(&mut table, &backup, node_id, members, holds)?;
+    let initial_config = reseed::<TokioRuntime>(&mut table, &backup, node_id, members, holds)?;
     let disk: Arc<dyn Disk> = Arc::new(DirectoryDisk::open(&data_dir)?);
     let io = |source| RestoreError::Io { directory: data_dir.clone(), source };
     let (free, needed) = (disk.free_bytes().map_err(io)?, len + len / 4 + SPARE_BYTES);
@@ -159,14 +159,14 @@ pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> 
         remove_all(&data_dir);
         return Err(RestoreError::NoRoom { directory: data_dir, free, needed });
     }
-    if let Err(source) = init_data_dir(disk, &founding, &table).await {
+    if let Err(source) = init_data_dir(disk, &initial_config, &table).await {
         remove_all(&data_dir);
         return Err(io(source));
     }
     let (locks_held, waiters) = table.counts();
     Ok(Restored {
         backup,
-        cluster: founding.cluster,
+        cluster: initial_config.cluster,
         fences_above: Fence(table.last_fence()),
         locks_held,
         waiters,
@@ -188,8 +188,8 @@ pub async fn restore_onto<R: Runtime>(
     members: BTreeMap<NodeId, String>,
 ) -> io::Result<()> {
     let (backup, _, mut table) = read(backup).map_err(io::Error::other)?;
-    let founding = reseed::<R>(&mut table, &backup, node_id, members, RestoredHolds::Kept);
-    init_data_dir(disk, &founding.map_err(io::Error::other)?, &table).await
+    let initial_config = reseed::<R>(&mut table, &backup, node_id, members, RestoredHolds::Kept);
+    init_data_dir(disk, &initial_config.map_err(io::Error::other)?, &table).await
 }
 
 /// Turns the backup's table into the first state of a new cluster.
@@ -199,11 +199,11 @@ fn reseed<R: Runtime>(
     node_id: NodeId,
     members: BTreeMap<NodeId, String>,
     holds: RestoredHolds,
-) -> Result<Founding, FencesUsedUp> {
+) -> Result<InitialConfig, FencesUsedUp> {
     let cluster = cluster_of(backup, &members, holds);
     let since_unix_ms = backup.taken_unix_ms;
     table.reseed(&Reseed { cluster, since_unix_ms, last_known_fence: None, holds: holds.as_holds() })?;
-    Ok(Founding {
+    Ok(InitialConfig {
         node_id,
         storage_id: random_u128::<R>(),
         cluster,

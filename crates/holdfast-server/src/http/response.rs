@@ -8,7 +8,7 @@ use axum::body::Body;
 use axum::http::header::{CONTENT_TYPE, HeaderValue};
 use axum::response::Response;
 use bytes::Bytes;
-use holdfast_service::{AcquireResult, Delivery, Granted, ServiceResult};
+use holdfast_service::{AcquireResult, Delivery, ServiceResult, UndeliveredGrant};
 use http_body::{Frame, SizeHint};
 use serde::Serialize;
 
@@ -31,7 +31,7 @@ pub(crate) fn typed(content_type: &'static str, body: impl Into<Body>) -> Respon
 pub(crate) async fn await_grant<'a, G>(
     call: &Call,
     acquire: Pin<Box<impl Future<Output = ServiceResult<AcquireResult<'a, G>>>>>,
-) -> ServiceResult<Granted<G>> {
+) -> ServiceResult<UndeliveredGrant<G>> {
     let wait = match acquire.await? {
         AcquireResult::Granted(granted) => return Ok(granted),
         AcquireResult::Queued(wait) => wait,

@@ -48,7 +48,7 @@ pub(super) struct Details {
 }
 
 /// A guard that removes its entry from the client list when dropped.
-pub(super) struct Listed<'a>(&'a Clients, Arc<ClientEntry>);
+pub(super) struct ClientListGuard<'a>(&'a Clients, Arc<ClientEntry>);
 
 impl Clients {
     /// Creates an empty list. Client ids stay below 2^53, so every library can represent them exactly.
@@ -61,13 +61,13 @@ impl Clients {
         self.received.load(Ordering::Relaxed)
     }
 
-    pub(super) fn list(&self, address: Option<SocketAddr>) -> Listed<'_> {
+    pub(super) fn list(&self, address: Option<SocketAddr>) -> ClientListGuard<'_> {
         let id = self.id_base + self.received.fetch_add(1, Ordering::Relaxed) + 1;
         let details = Mutex::new(Details { protocol: 2, ..Details::default() });
         let entry =
             Arc::new(ClientEntry { id, address, since: Instant::now(), details, kill: Notify::new() });
         self.open().insert(id, entry.clone());
-        Listed(self, entry)
+        ClientListGuard(self, entry)
     }
 
     pub(super) fn all(&self) -> Vec<Arc<ClientEntry>> {
@@ -144,7 +144,7 @@ impl ClientEntry {
     }
 }
 
-impl Deref for Listed<'_> {
+impl Deref for ClientListGuard<'_> {
     type Target = ClientEntry;
 
     fn deref(&self) -> &ClientEntry {
@@ -152,7 +152,7 @@ impl Deref for Listed<'_> {
     }
 }
 
-impl Drop for Listed<'_> {
+impl Drop for ClientListGuard<'_> {
     fn drop(&mut self) {
         self.0.open().remove(&self.1.id);
     }

@@ -8,7 +8,7 @@ use holdfast_api::latest::{
     RenewRequest, ResignRequest,
 };
 use holdfast_core::Run;
-use holdfast_service::Granted;
+use holdfast_service::UndeliveredGrant;
 
 use super::locks::admit_wait;
 use super::params::Read;
@@ -30,7 +30,7 @@ pub(super) async fn campaign(
         &election,
         admit_wait(&app, &call, request.map(|request| request.0)),
     ));
-    let Granted { grant, delivery } = await_grant(&call, acquire).await?;
+    let UndeliveredGrant { grant, delivery } = await_grant(&call, acquire).await?;
     Ok(grant_response(&Leadership::from(grant), delivery))
 }
 

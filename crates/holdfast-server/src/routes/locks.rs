@@ -8,7 +8,7 @@ use holdfast_api::latest::{
     ReleaseRequest, Released, RenewRequest, Why,
 };
 use holdfast_core::Wait;
-use holdfast_service::{Granted, ServiceError, ServiceResult};
+use holdfast_service::{ServiceError, ServiceResult, UndeliveredGrant};
 
 use super::params::{LongPoll, Read, Since};
 use crate::http::{
@@ -29,7 +29,7 @@ pub(super) async fn acquire(
         &lock,
         admit_wait(&app, &call, request.map(|request| request.0)),
     ));
-    let Granted { grant, delivery } = await_grant(&call, acquire).await?;
+    let UndeliveredGrant { grant, delivery } = await_grant(&call, acquire).await?;
     Ok(grant_response(&grant, delivery))
 }
 

@@ -7,7 +7,7 @@ use holdfast_api::latest::{
     AcquireManyRequest, GrantMany, ReleaseManyRequest, ReleasedMany, RenewManyRequest,
 };
 use holdfast_core::Wait;
-use holdfast_service::Granted;
+use holdfast_service::UndeliveredGrant;
 
 use crate::http::{ApiResult, AppState, Call, Valid, await_grant, grant_response};
 
@@ -23,7 +23,7 @@ pub(super) async fn acquire_many(
         app.begin_wait(&call)?;
     }
     let acquire = Box::pin(app.service.acquire_many(&call.context, (locks, token, owner, ttl, wait)));
-    let Granted { grant, delivery } = await_grant(&call, acquire).await?;
+    let UndeliveredGrant { grant, delivery } = await_grant(&call, acquire).await?;
     Ok(grant_response(&grant, delivery))
 }
 

@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use holdfast_api::latest::{ErrorCode, Grant, InvalidArgument, Released};
-use holdfast_service::{Granted, LockInfo, StateLock};
+use holdfast_service::{LockInfo, StateLock, UndeliveredGrant};
 
 use super::params::TerraformTtl;
 use crate::http::{ApiError, ApiResult, AppState, Call, JSON, JsonBytes, Name, Query, grant_response};
@@ -23,7 +23,7 @@ pub(super) async fn lock_terraform(
     JsonBytes(body): JsonBytes,
 ) -> ApiResult<Response> {
     Ok(match app.service.lock_state(&call.context, &lock, parse_info(&body)?, ttl_ms).await? {
-        StateLock::Granted(Granted { grant, delivery }) => grant_response(&grant, delivery),
+        StateLock::Granted(UndeliveredGrant { grant, delivery }) => grant_response(&grant, delivery),
         StateLock::Held(info) => {
             (StatusCode::LOCKED, ApiError::new(ErrorCode::Held, "").with_body(JSON, info)).into_response()
         }

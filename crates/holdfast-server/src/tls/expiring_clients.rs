@@ -17,10 +17,10 @@ const NAMED_MAX: usize = 5;
 
 /// The clients, by the names in their certificates.
 #[derive(Debug, Default)]
-pub(crate) struct ExpiringClients(Mutex<BTreeMap<String, Sighting>>);
+pub(crate) struct ExpiringClients(Mutex<BTreeMap<String, ExpiringClient>>);
 
 #[derive(Clone, Copy, Debug)]
-struct Sighting {
+struct ExpiringClient {
     expires: SystemTime,
     forgotten_at: SystemTime,
 }
@@ -42,25 +42,25 @@ impl ExpiringClients {
         if identity.role != Role::Node && certificate.expiry().is_near(now) {
             self.note(
                 &identity.name,
-                Sighting { expires: identity.expires, forgotten_at: now + REMEMBERED_FOR },
+                ExpiringClient { expires: identity.expires, forgotten_at: now + REMEMBERED_FOR },
             );
         }
     }
 
-    fn note(&self, name: &str, sighting: Sighting) {
+    fn note(&self, name: &str, client: ExpiringClient) {
         let mut clients = self.clients();
         if let Some(known) = clients.get_mut(name) {
-            *known = sighting;
+            *known = client;
         } else if clients.len() < CLIENTS_MAX {
-            clients.insert(name.to_owned(), sighting);
+            clients.insert(name.to_owned(), client);
         }
     }
 
     /// Lists the certificates that expire first.
     pub(super) fn warning(&self, now: SystemTime) -> Option<String> {
         let mut clients = self.clients();
-        clients.retain(|_, sighting| now < sighting.forgotten_at);
-        let mut ends: Vec<_> = clients.iter().map(|(name, sighting)| (sighting.expires, name)).collect();
+        clients.retain(|_, client| now < client.forgotten_at);
+        let mut ends: Vec<_> = clients.iter().map(|(name, client)| (client.expires, name)).collect();
         ends.sort_unstable();
         let first = ends.iter().take(NAMED_MAX);
         let mut named: Vec<_> = first
@@ -77,7 +77,7 @@ impl ExpiringClients {
         })
     }
 
-    fn clients(&self) -> MutexGuard<'_, BTreeMap<String, Sighting>> {
+    fn clients(&self) -> MutexGuard<'_, BTreeMap<String, ExpiringClient>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -92,7 +92,10 @@ mod tests {
         let now = SystemTime::now();
         for number in 0..2_000 {
             let expires = now + Duration::from_secs(5_000 - number);
-            clients.note(&format!("job-{number}"), Sighting { expires, forgotten_at: now + REMEMBERED_FOR });
+            clients.note(
+                &format!("job-{number}"),
+                ExpiringClient { expires, forgotten_at: now + REMEMBERED_FOR },
+            );
         }
         let warning = clients.warning(now).unwrap();
         assert!(

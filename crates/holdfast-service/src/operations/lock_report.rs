@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
-use crate::overview::{Selection, Surveyed};
+use crate::overview::{LockReportSnapshot, Selection};
 use crate::service::Service;
 
 impl Service {
@@ -41,7 +41,8 @@ impl Service {
                 page,
                 step_ms,
             };
-            let Surveyed { lock_report, seq, at } = &*self.lock_report(scan, query, consistency).await?;
+            let LockReportSnapshot { lock_report, seq, at } =
+                &*self.lock_report(scan, query, consistency).await?;
             let prefix = |(prefix, sums): &(String, Totals)| PrefixTotals {
                 prefix: prefix.clone(),
                 totals: totals(sums),
@@ -117,10 +118,13 @@ impl Service {
         scan: LockScan,
         query: ReportQuery,
         consistency: Consistency,
-    ) -> ServiceResult<Arc<Surveyed>> {
+    ) -> ServiceResult<Arc<LockReportSnapshot>> {
         let at = Instant::now();
-        let lock_report =
-            move |(query, _): &(_, _)| Surveyed { lock_report: scan.lock_report(query), seq: scan.seq(), at };
+        let lock_report = move |(query, _): &(_, _)| LockReportSnapshot {
+            lock_report: scan.lock_report(query),
+            seq: scan.seq(),
+            at,
+        };
         Ok(self.overview.scans.shared((query, consistency), lock_report).await?)
     }
 }

@@ -7,7 +7,7 @@ use holdfast_core::{AttemptRef, LockName, Rejection, Run, Ttl};
 use holdfast_replica::requests::{AcquireState, Attempt, CallFailure, Consistency, WaitOutcome};
 
 use super::responses;
-use crate::checks::{AcquireResult, Granted};
+use crate::checks::{AcquireResult, UndeliveredGrant};
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
 use crate::metrics::AcquireCounter;
@@ -64,7 +64,7 @@ impl Service {
             Ok(AcquireState::Granted(grant, delivery)) => {
                 return counted(
                     counters,
-                    Ok(AcquireResult::Granted(Granted { grant: response(grant), delivery })),
+                    Ok(AcquireResult::Granted(UndeliveredGrant { grant: response(grant), delivery })),
                 );
             }
             Err(failure) => return counted(counters, Err(self.rejection_for(context, failure.into()))),
@@ -72,7 +72,9 @@ impl Service {
         Ok(AcquireResult::Queued(Box::pin(waiting.map(move |ended| {
             let result = ended.map_err(ServiceError::from).and_then(|(ended, delivery)| {
                 let error = match ended {
-                    WaitOutcome::Granted(grant) => return Ok(Granted { grant: response(grant), delivery }),
+                    WaitOutcome::Granted(grant) => {
+                        return Ok(UndeliveredGrant { grant: response(grant), delivery });
+                    }
                     WaitOutcome::WaitTimeout => timeout(),
                     WaitOutcome::Ended(rejection) => rejection.into(),
                 };

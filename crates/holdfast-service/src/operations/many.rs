@@ -65,7 +65,7 @@ impl Service {
             let mut renewed = self.renew_places(context, &token, named(names, &token)?, ttl).await;
             if !has_names && renewed.as_ref().is_err_and(|error| error.code() == ErrorCode::NotHolder) {
                 let TokenPlaces { holds, ended, .. } = self.search(&token).await?;
-                if let Some(found) = found([holds, ended].concat())? {
+                if let Some(found) = to_lock_list([holds, ended].concat())? {
                     renewed = self.renew_places(context, &token, Some(found), ttl).await;
                 }
             }
@@ -107,7 +107,7 @@ impl Service {
             let mut released = self.replica.propose(ReleaseMany { key, named: named(names, token)? }).await;
             if !has_names && released == Err(CallFailure::Rejected(Rejection::NotHolder)) {
                 let TokenPlaces { holds, waits, ended } = self.search(token).await?;
-                if let Some(found) = found([holds, waits, ended].concat())? {
+                if let Some(found) = to_lock_list([holds, waits, ended].concat())? {
                     released = self.replica.propose(ReleaseMany { key, named: Some(found) }).await;
                 }
             }
@@ -145,7 +145,7 @@ fn grant_many(token: Token, grant: &ManyGrant) -> GrantMany {
 }
 
 /// The result of a search as the list of one command; none if it is empty.
-fn found(places: Vec<AttemptRef>) -> ServiceResult<Option<LockList<AttemptRef>>> {
+fn to_lock_list(places: Vec<AttemptRef>) -> ServiceResult<Option<LockList<AttemptRef>>> {
     if places.len() > MANY_MAX {
         let why = format!(
             "is required: the token has {} locks, and the limit per request is {MANY_MAX}",

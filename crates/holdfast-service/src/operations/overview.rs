@@ -120,7 +120,7 @@ impl Service {
         let scan = self.scan(consistency).await?;
         let (now, filter) = (scan.now(), selection.filter(criteria));
         let page = ReportPage { order, is_reversed: false, after: None, limit: limit.min(RANKED_MAX) };
-        let surveyed = self
+        let snapshot = self
             .lock_report(
                 scan,
                 ReportQuery { filter, parent: String::new(), page, step_ms: MINUTE_MS },
@@ -128,13 +128,13 @@ impl Service {
             )
             .await?;
         let (rows, totals, is_held) =
-            (&surveyed.lock_report.locks, surveyed.lock_report.totals, order == Order::Held);
+            (&snapshot.lock_report.locks, snapshot.lock_report.totals, order == Order::Held);
         let name = |row: &LockRow| LockName::new(&row.name).ok();
         let names: Vec<_> = rows.iter().filter_map(name).collect();
         let mut locks = self.views(&names, now).await?;
         locks.retain(|lock| if is_held { !lock.holders.is_empty() } else { self.has_waiters(lock) });
         let total = if is_held { totals.held } else { totals.waited_for };
-        Ok((LockPage { locks, next: None, seq: surveyed.seq }, Some(total)))
+        Ok((LockPage { locks, next: None, seq: snapshot.seq }, Some(total)))
     }
 
     /// Reads the given locks, omitting those no longer in use. A local read suffices, because it follows the scan.

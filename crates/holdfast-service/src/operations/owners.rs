@@ -41,7 +41,7 @@ impl Service {
         consistency: Consistency,
     ) -> ServiceResult<OwnerStatus> {
         self.run(context, Operation::ListHolds, Scope::Selection(selection), || async move {
-            let wanted = Wanted { selection, owner: &owner, max_fence: Fence::MAX, limit };
+            let wanted = AttemptFilter { selection, owner: &owner, max_fence: Fence::MAX, limit };
             let found = self.attempts(context, Permission::Read, wanted, consistency).await?;
             let redis_connections = match found.takers.is_empty() {
                 true => None,
@@ -81,7 +81,7 @@ impl Service {
             context.audit_field("fence", max_fence.map(|fence| fence.0));
             let by = context.intervention(by);
             let max_fence = max_fence.unwrap_or(Fence::MAX);
-            let wanted = Wanted { selection, owner: &owner, max_fence, limit: ENDED_MAX };
+            let wanted = AttemptFilter { selection, owner: &owner, max_fence, limit: ENDED_MAX };
             let found =
                 self.attempts(context, Permission::Operate, wanted, Consistency::Linearizable).await?;
             let ended = self.end_attempts(context, &found, &by).await?;
@@ -106,7 +106,7 @@ impl Service {
         &self,
         context: &RequestContext,
         permission: Permission,
-        Wanted { selection, owner, max_fence, limit }: Wanted<'_>,
+        AttemptFilter { selection, owner, max_fence, limit }: AttemptFilter<'_>,
         consistency: Consistency,
     ) -> ServiceResult<Attempts> {
         let scan = self.scan(consistency).await?;
@@ -210,7 +210,7 @@ impl Service {
 }
 
 /// Which attempts to find.
-struct Wanted<'a> {
+struct AttemptFilter<'a> {
     selection: &'a Selection,
     owner: &'a Owner,
     max_fence: Fence,

@@ -13,7 +13,7 @@ use holdfast_core::{
 use holdfast_replica::requests::{CallFailure, Consistency};
 use serde_json::{Map, Value, json};
 
-use crate::checks::{AcquireResult, Granted};
+use crate::checks::{AcquireResult, UndeliveredGrant};
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
 use crate::operation::{Operation, Scope};
@@ -34,7 +34,7 @@ pub type LockInfo = Map<String, Value>;
 #[derive(Debug)]
 pub enum StateLock {
     /// The caller holds the lock.
-    Granted(Granted<Grant>),
+    Granted(UndeliveredGrant<Grant>),
     /// Another client holds the lock. Contains its [`LockInfo`] as JSON, which Terraform shows to the user.
     Held(String),
 }

@@ -28,7 +28,7 @@ impl Client {
             };
         }
         if one_in(2) && now() < until {
-            self.hand_over_to_somebody(spec).await;
+            self.hand_over_to_any_candidate(spec).await;
         }
         if now() >= until || !one_in(4) {
             self.release(spec).await;
@@ -54,7 +54,7 @@ impl Client {
     }
 
     /// Hands over to a waiting candidate, or to a random owner.
-    pub(super) async fn hand_over_to_somebody(&self, spec: AttemptSpec) {
+    pub(super) async fn hand_over_to_any_candidate(&self, spec: AttemptSpec) {
         let mut candidates = match self.read(spec.lock).await {
             CallResult::Seen(_, queue) => queue,
             _ => Vec::new(),

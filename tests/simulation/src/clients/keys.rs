@@ -52,7 +52,7 @@ impl Client {
         let deadline = match below(8) {
             0 => Deadline::ByClusterTime,
             1 if !wall_clocks::are_all_ahead() => {
-                Deadline::ByOwnClock(wall_clocks::right_ms() + ttl_ms + TIME_ERROR_MAX_MS)
+                Deadline::ByOwnClock(wall_clocks::correct_ms() + ttl_ms + TIME_ERROR_MAX_MS)
             }
             _ => Deadline::Relative,
         };
@@ -154,7 +154,7 @@ fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
         KeyAction::ReadTime => KeyResult::UnixMs(draft.now_unix_ms()),
         KeyAction::CheckTime if draft.version() < ClusterVersion::FOURTH => KeyResult::Done(true),
         KeyAction::CheckTime => {
-            KeyResult::Done(draft.now_unix_ms().abs_diff(wall_clocks::right_ms()) <= TIME_ERROR_MAX_MS)
+            KeyResult::Done(draft.now_unix_ms().abs_diff(wall_clocks::correct_ms()) <= TIME_ERROR_MAX_MS)
         }
         KeyAction::ReadIncrements => KeyResult::Increments(match draft.get(&list) {
             Found::Value(Value::List(list)) => {

@@ -179,7 +179,7 @@ impl Client {
         }
         if one_in(4) {
             session.note(spec, None);
-            self.hand_over_to_somebody(spec).await;
+            self.hand_over_to_any_candidate(spec).await;
         }
     }
 

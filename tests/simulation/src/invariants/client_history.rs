@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_whose_change_was_refused_may_be_set_by_a_copy_of_the_call() {
+    fn a_duplicate_of_a_rejected_limit_change_may_take_effect() {
         let takes = |attempt: u8, limit, at_ms| {
             granted(attempt, Share::Permits(Permits::new(limit, 3).unwrap()), attempt.into(), at_ms)
         };

@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_that_is_left_out_is_found() {
+    fn a_skipped_event_sequence_number_is_found() {
         let journal = journal(vec![(10, vec![], vec![numbered(1, queued(1)), numbered(3, queued(2))])]);
         assert_eq!(check(&journal, &[], 0).len(), 1);
     }

@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disconnected_reader_costs_nothing_beside_other_holders() {
+    fn a_disconnected_reader_adds_no_delay_while_another_reader_holds_the_lock() {
         let probe = Probe { lock: 0, asked: 0, granted: Some(7_000 * MS) };
         let mut journal = rows(5_000);
         // A present reader holds the lock throughout, and a writer waits.

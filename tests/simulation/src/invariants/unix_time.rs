@@ -25,7 +25,7 @@ mod tests {
     use crate::key_history::KeyAction;
 
     #[test]
-    fn a_lower_time_is_found_unless_the_reads_overlap() {
+    fn a_clock_that_goes_backwards_is_found_unless_the_reads_overlap() {
         let read = |ms, invoked| KeyRecord {
             action: KeyAction::ReadTime,
             invoked,

@@ -246,7 +246,7 @@ impl Operator {
             let mut survivor =
                 Survivor::read(old.memory, Path::new("data"), node, old.store.high_water_mark()).await?;
             survivor.probe_with(|other| network.reach(node, other));
-            survivor.recover::<SimRuntime>(wall_clocks::right_ms(), || Ok(disk)).await
+            survivor.recover::<SimRuntime>(wall_clocks::correct_ms(), || Ok(disk)).await
         };
         self.world
             .complete(WORLD, recover)

@@ -23,7 +23,7 @@ struct Queues {
 }
 
 /// A place in the queues of some keys. Dropping it lets the next calls in.
-pub(crate) struct Turn<'a> {
+pub(crate) struct KeyQueueGuard<'a> {
     key_queues: &'a KeyQueues,
     ticket: u64,
     keys: Vec<Key>,
@@ -31,7 +31,7 @@ pub(crate) struct Turn<'a> {
 
 impl KeyQueues {
     /// Joins the queues. The receiver, if there is one, resolves when the turn has come.
-    pub(crate) fn join(&self, mut keys: Vec<Key>) -> (Turn<'_>, Option<oneshot::Receiver<()>>) {
+    pub(crate) fn join(&self, mut keys: Vec<Key>) -> (KeyQueueGuard<'_>, Option<oneshot::Receiver<()>>) {
         keys.sort_unstable();
         keys.dedup();
         let mut queues = self.lock();
@@ -53,7 +53,7 @@ impl KeyQueues {
             queues.waiting.insert(ticket, (behind, sender));
             ready
         });
-        (Turn { key_queues: self, ticket, keys }, ready)
+        (KeyQueueGuard { key_queues: self, ticket, keys }, ready)
     }
 
     fn lock(&self) -> MutexGuard<'_, Queues> {
@@ -83,7 +83,7 @@ impl Queues {
     }
 }
 
-impl Drop for Turn<'_> {
+impl Drop for KeyQueueGuard<'_> {
     fn drop(&mut self) {
         let mut queues = self.key_queues.lock();
         queues.waiting.remove(&self.ticket);

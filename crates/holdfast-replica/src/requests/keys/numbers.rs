@@ -17,7 +17,7 @@ pub(crate) struct KeyCalls {
 }
 
 /// The number of a transaction whose verdict is awaited.
-pub(crate) struct Awaited<'a> {
+pub(crate) struct PendingTransaction<'a> {
     calls: &'a KeyCalls,
     pub(crate) number: u64,
 }
@@ -28,12 +28,12 @@ impl KeyCalls {
     }
 
     /// Numbers a transaction, and returns the lowest number that is awaited.
-    pub(crate) fn await_next(&self) -> (Awaited<'_>, u64) {
+    pub(crate) fn await_next(&self) -> (PendingTransaction<'_>, u64) {
         // Allocate the number under the lock, so that a lower number cannot be inserted later.
         let mut awaited = self.awaited();
         let number = self.next_number();
         awaited.insert(number);
-        (Awaited { calls: self, number }, awaited.first().copied().unwrap_or(number))
+        (PendingTransaction { calls: self, number }, awaited.first().copied().unwrap_or(number))
     }
 
     fn awaited(&self) -> MutexGuard<'_, BTreeSet<u64>> {
@@ -41,7 +41,7 @@ impl KeyCalls {
     }
 }
 
-impl Drop for Awaited<'_> {
+impl Drop for PendingTransaction<'_> {
     fn drop(&mut self) {
         self.calls.awaited().remove(&self.number);
     }

@@ -26,7 +26,7 @@ use crate::propose::error::{CallFailure, RequestError};
 use crate::propose::queue::Mode;
 use crate::raft::leadership::Leader;
 use crate::requests::components::{COMMIT_TIME_MIN, Components};
-use crate::requests::keys::key_queues::Turn;
+use crate::requests::keys::key_queues::KeyQueueGuard;
 use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
 use crate::runtime::overload::Overload;
@@ -113,7 +113,7 @@ struct Transactor<'a, R: Runtime> {
     /// The revision of its last conflict.
     conflict: Option<u64>,
     conflicts: u32,
-    turn: Option<Turn<'a>>,
+    turn: Option<KeyQueueGuard<'a>>,
     may_be_reserved: bool,
     awaits_verdict: bool,
     awaits_read_index: bool,

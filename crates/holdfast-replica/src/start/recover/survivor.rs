@@ -10,7 +10,7 @@ use super::replay::Replayed;
 use crate::network::compatibility::unsupported_version;
 use crate::network::{Peering, ProbeTarget, probe_all, probe_directly};
 use crate::runtime::env::{Disk, NodeId, PeerAddress, Runtime, random_u128};
-use crate::start::founding::{Founding, init_data_dir};
+use crate::start::founding::{InitialConfig, init_data_dir};
 use crate::storage::identity::Identity;
 use crate::storage::lineage::Lineage;
 use crate::storage::log::Log;
@@ -104,7 +104,7 @@ impl Survivor {
         let last_known_fence = Some(last_known_fence);
         table.reseed(&Reseed { cluster, since_unix_ms, last_known_fence, holds: Holds::Kept })?;
         let (own, lost) = members.addrs.into_iter().partition(|(id, _)| *id == node_id);
-        let founding = Founding {
+        let initial_config = InitialConfig {
             node_id,
             storage_id: random_u128::<R>(),
             cluster,
@@ -115,9 +115,9 @@ impl Survivor {
             ancestors: self.ancestors,
             lost,
         };
-        let written = init_data_dir(empty_disk()?, &founding, &table).await;
+        let written = init_data_dir(empty_disk()?, &initial_config, &table).await;
         written.map_err(|source| RecoverError::Io { directory: self.directory, source })?;
-        Ok(Recovered { cluster, members: founding.members, fences_above: Fence(table.last_fence()) })
+        Ok(Recovered { cluster, members: initial_config.members, fences_above: Fence(table.last_fence()) })
     }
 
     fn cluster(&self) -> Option<u128> {

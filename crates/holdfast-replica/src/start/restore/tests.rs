@@ -15,8 +15,8 @@ fn done<T>(work: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
 }
 
-fn founding() -> Founding {
-    Founding {
+fn initial_config() -> InitialConfig {
+    InitialConfig {
         node_id: 1,
         storage_id: 7,
         cluster: ClusterId(0xfeed),
@@ -44,7 +44,7 @@ fn open(disk: &Arc<MemoryDisk>) -> Result<DataDir, crate::start::OpenError> {
 #[test]
 fn a_restored_data_directory_continues_after_the_backup() {
     let disk = Arc::new(MemoryDisk::new());
-    done(init_data_dir(disk.clone(), &founding(), &table())).unwrap();
+    done(init_data_dir(disk.clone(), &initial_config(), &table())).unwrap();
     disk.crash(|_| 0);
     let directory = open(&disk).unwrap();
     assert_eq!(directory.identity.cluster_id, Some(ClusterId(0xfeed).to_string()));
@@ -61,7 +61,7 @@ fn a_power_cut_anywhere_leaves_a_whole_node_or_one_that_does_not_start() {
         for kept in 0..3 {
             let disk = Arc::new(MemoryDisk::new());
             disk.stop_after(steps);
-            let made = done(init_data_dir(disk.clone(), &founding(), &table()));
+            let made = done(init_data_dir(disk.clone(), &initial_config(), &table()));
             disk.crash(|unsynced| unsynced * kept / 2);
             let left = disk.list().unwrap();
             match Identity::load(&*disk) {
@@ -93,7 +93,7 @@ fn the_new_identity_depends_only_on_backup_members_and_holds() {
         node: 7,
         version: "8".into(),
     };
-    let members = founding().members;
+    let members = initial_config().members;
     let of = |backup: &BackupHeader, members: &_| cluster_of(backup, members, RestoredHolds::Kept);
     let one = of(&backup, &members);
     assert_eq!(one, of(&backup.clone(), &members.clone()));

@@ -25,13 +25,13 @@ pub struct ClientLiveness {
 #[derive(Debug, Default)]
 struct State {
     is_gone: bool,
-    taking: Taking,
+    acquiring: Acquiring,
     latest_acquires: VecDeque<Key>,
 }
 
 /// Whether the running call is about to acquire a lock or pop an element.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Taking {
+pub(crate) enum Acquiring {
     #[default]
     Nothing,
     /// The call acquires a lock or pops an element, but must run to completion even after a disconnect.
@@ -43,7 +43,7 @@ pub(crate) enum Taking {
 impl ClientLiveness {
     /// Resets the per-call state before the next call.
     pub fn begin_call(&self) {
-        self.set_taking(Taking::Nothing);
+        self.set_acquiring(Acquiring::Nothing);
     }
 
     /// Marks the client as disconnected. Lock attempts now fail, and a blocking pop returns.
@@ -54,7 +54,7 @@ impl ClientLiveness {
 
     /// Whether the running call only acquires locks. Dropping such a call stops it from proposing anything further.
     pub fn is_only_taking(&self) -> bool {
-        self.state().taking == Taking::OnlyLocks
+        self.state().acquiring == Acquiring::OnlyLocks
     }
 
     pub(crate) fn is_gone(&self) -> bool {
@@ -67,8 +67,8 @@ impl ClientLiveness {
         }
     }
 
-    pub(crate) fn set_taking(&self, taking: Taking) {
-        self.change(|state| state.taking = taking);
+    pub(crate) fn set_acquiring(&self, acquiring: Acquiring) {
+        self.change(|state| state.acquiring = acquiring);
     }
 
     /// Records the keys that the running call is about to acquire as locks.
@@ -88,7 +88,7 @@ impl ClientLiveness {
     fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.state();
         change(&mut state);
-        self.is_withdrawn.store(state.is_gone && state.taking != Taking::Nothing, Relaxed);
+        self.is_withdrawn.store(state.is_gone && state.acquiring != Acquiring::Nothing, Relaxed);
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

@@ -74,12 +74,12 @@ struct QueuedJob {
 }
 
 pub(super) enum Entered<'a> {
-    First(First<'a>),
+    First(FirstJobGuard<'a>),
     Queued(QueueSlot),
 }
 
 /// A guard for a group's first job, which commits alone. Dropping it starts the queued jobs.
-pub(super) struct First<'a>(&'a CommitGroups, GroupId);
+pub(super) struct FirstJobGuard<'a>(&'a CommitGroups, GroupId);
 
 /// A place in the queue of a group.
 pub(super) struct QueueSlot(oneshot::Receiver<Outcome>);
@@ -100,7 +100,7 @@ impl CommitGroups {
         match self.table().queues.entry(id.clone()) {
             Entry::Vacant(vacant) => {
                 vacant.insert(VecDeque::new());
-                Entered::First(First(self, id))
+                Entered::First(FirstJobGuard(self, id))
             }
             Entry::Occupied(mut queue) => {
                 let (outcome, receiver) = oneshot::channel();
@@ -125,7 +125,7 @@ impl CommitGroups {
     }
 }
 
-impl Drop for First<'_> {
+impl Drop for FirstJobGuard<'_> {
     fn drop(&mut self) {
         let Self(groups, id) = self;
         let mut table = groups.table();

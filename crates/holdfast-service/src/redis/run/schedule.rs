@@ -20,7 +20,7 @@ use crate::redis::state::RedisService;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// The outcome of running a job with the light budget.
-enum Tried {
+enum LightRunResult {
     Done(Done),
     TooHeavy(JobClass),
     InGroup(QueueSlot),
@@ -33,9 +33,9 @@ impl RedisService {
         let mut may_join_group = true;
         let mut done = loop {
             match self.try_light(job, budget, may_join_group).await {
-                Ok(Tried::Done(done)) => break done,
-                Ok(Tried::TooHeavy(class)) => break Box::pin(self.commit_heavy(job, class)).await?,
-                Ok(Tried::InGroup(place)) => match place.outcome(job.deadline).await {
+                Ok(LightRunResult::Done(done)) => break done,
+                Ok(LightRunResult::TooHeavy(class)) => break Box::pin(self.commit_heavy(job, class)).await?,
+                Ok(LightRunResult::InGroup(place)) => match place.outcome(job.deadline).await {
                     Some(outcome) => break outcome?,
                     None => may_join_group = false,
                 },
@@ -64,13 +64,13 @@ impl RedisService {
         job: &Arc<Job>,
         budget: Budget,
         may_join_group: bool,
-    ) -> Result<Tried, TransactFailure> {
+    ) -> Result<LightRunResult, TransactFailure> {
         let first_in_group = &OnceLock::new();
         let run = |mut draft: Draft| async move {
             let start = draft.checkpoint();
             let mut tried = match self.run_job(&mut draft, job, budget).await {
-                Ok(done) => Tried::Done(done),
-                Err(TooHeavy) => Tried::TooHeavy(JobClass::of(&draft)),
+                Ok(done) => LightRunResult::Done(done),
+                Err(TooHeavy) => LightRunResult::TooHeavy(JobClass::of(&draft)),
             };
             if may_join_group
                 && first_in_group.get().is_none()
@@ -78,10 +78,10 @@ impl RedisService {
             {
                 match self.commit_groups.enter(id, job) {
                     Entered::First(first) => drop(first_in_group.set(first)),
-                    Entered::Queued(place) => tried = Tried::InGroup(place),
+                    Entered::Queued(place) => tried = LightRunResult::InGroup(place),
                 }
             }
-            if !matches!(tried, Tried::Done(_)) {
+            if !matches!(tried, LightRunResult::Done(_)) {
                 draft.abandon();
             }
             (draft, tried)

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
 use super::job::{Budget, Done, Job, JobKind, TooHeavy};
-use crate::redis::connection::liveness::Taking;
+use crate::redis::connection::liveness::Acquiring;
 use crate::redis::state::RedisService;
 
 impl RedisService {
@@ -28,10 +28,10 @@ impl RedisService {
         };
         done.acquires.granted.extend(draft.taken().cloned());
         job.liveness.note_acquires(&done.acquires.granted);
-        job.liveness.set_taking(match done.taking_commands {
-            0 => Taking::Nothing,
-            count if count == job.commands.len() => Taking::OnlyLocks,
-            _ => Taking::AmongOther,
+        job.liveness.set_acquiring(match done.taking_commands {
+            0 => Acquiring::Nothing,
+            count if count == job.commands.len() => Acquiring::OnlyLocks,
+            _ => Acquiring::AmongOther,
         });
         Ok(done)
     }

@@ -12,5 +12,5 @@ mod traffic;
 
 pub use self::health::UpstreamMetrics;
 pub(super) use self::members::{BEGIN_GENERATION, EXPLAIN, IS_READY, OBSERVE, Reports};
-pub(super) use self::state::Counted;
+pub(super) use self::state::CounterGuard;
 pub use self::state::Upstream;

@@ -24,7 +24,7 @@ use super::key_listeners::{Listening, Ticket};
 use crate::checks::CommandCheck;
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
-use crate::redis::connection::liveness::{ClientLiveness, Taking};
+use crate::redis::connection::liveness::{Acquiring, ClientLiveness};
 use crate::redis::errors::{error_of, reply_of, within};
 use crate::redis::state::RedisService;
 use crate::redis_clients::{Listen, Signal, Sleeping};
@@ -51,7 +51,7 @@ struct Pop<'a> {
 }
 
 /// The result of checking the lists.
-enum Look {
+enum PollResult {
     /// The lists that have an element, in the order of the command.
     Filled(Vec<Key>),
     Replies(Reply),
@@ -80,9 +80,9 @@ impl RedisService {
         let mut _sleeping = None;
         let (signal, mut signalled) = mpsc::channel(1);
         loop {
-            let filled = match self.look(&pop, turn.take()).await? {
-                Look::Replies(reply) => return Ok(reply),
-                Look::Filled(keys) => keys,
+            let filled = match self.poll(&pop, turn.take()).await? {
+                PollResult::Replies(reply) => return Ok(reply),
+                PollResult::Filled(keys) => keys,
             };
             let overtime = if filled.is_empty() { Duration::ZERO } else { TURN_OVERTIME };
             let gives_up = wait_ends.and_then(|at| at.checked_add(overtime));
@@ -102,18 +102,18 @@ impl RedisService {
                 _blocked = Some(self.begin_blocking(&pop.call)?);
                 _sleeping = self.sleep_on_signal(&pop, signal.clone());
                 pop.has_blocked = true;
-                liveness.set_taking(Taking::AmongOther);
+                liveness.set_acquiring(Acquiring::AmongOther);
             }
             // Only a node's first waiter is woken when a list becomes empty, so the others recheck when their timeout expires.
             let soon = Instant::now() + TURN_INTERVAL;
-            let next_look = match wait_ends {
+            let next_poll = match wait_ends {
                 _ if !pop.behind.is_empty() => Some(soon),
                 Some(at) if !filled.is_empty() => Some(at.max(soon)),
                 at => at,
             };
             tokio::select! {
                 () = wake.notified() => {}
-                () = until(next_look) => {}
+                () = until(next_poll) => {}
                 Some(element) = signalled.recv() => return Ok(element),
                 () = liveness.gone() => return Ok(Reply::NullArray),
                 () = &mut stop => return Err(shutting_down()),
@@ -193,21 +193,21 @@ impl RedisService {
     }
 
     /// Checks the caller's permissions and the lists. Only pops from `turn`, where this client is next in line.
-    async fn look(&self, pop: &Pop<'_>, turn: Option<Key>) -> Result<Look, Reply> {
+    async fn poll(&self, pop: &Pop<'_>, turn: Option<Key>) -> Result<PollResult, Reply> {
         let check = self.command_check(pop.caller, pop.request.command.name);
         let run = |mut draft: Draft| {
-            let look = self.try_pop(&mut draft, pop, check.as_deref(), turn.as_ref());
-            ready((draft, look))
+            let poll = self.try_pop(&mut draft, pop, check.as_deref(), turn.as_ref());
+            ready((draft, poll))
         };
         let mut call = pop.call.clone();
         if let Some(deadline) = pop.deadline {
             call.timeout = call.timeout.min(deadline.saturating_duration_since(Instant::now()));
         }
-        let look = self.service.replica.transact(&call, run).await.map_err(error_of);
+        let poll = self.service.replica.transact(&call, run).await.map_err(error_of);
         check.as_ref().inspect(|check| check.finish(None));
         match check.and_then(|check| check.refusal()) {
             Some(refusal) => Err(reply_of(&refusal)),
-            None => look.map_err(|error| reply_of(&error)),
+            None => poll.map_err(|error| reply_of(&error)),
         }
     }
 
@@ -217,12 +217,12 @@ impl RedisService {
         pop: &Pop<'_>,
         check: Option<&CommandCheck>,
         turn: Option<&Key>,
-    ) -> Look {
+    ) -> PollResult {
         let Request { command, args } = pop.request;
         if let Some(check) = check
             && let Err(error) = command.keys(args).try_for_each(|name| check.require(Access::Write, name))
         {
-            return Look::Replies(reply_of(&error));
+            return PollResult::Replies(reply_of(&error));
         }
         let mut environment = self.environment(pop.caller.db);
         let start = draft.checkpoint();
@@ -232,11 +232,13 @@ impl RedisService {
         filled.retain(|key| matches!(draft.peek(key), Found::Value(Value::List(_))));
         // As in Redis, a key of another type does not wake a blocked client.
         if whole.is_error() && !(pop.has_blocked && filled.is_empty()) {
-            return Look::Replies(whole);
+            return PollResult::Replies(whole);
         }
         match turn.filter(|key| filled.contains(key)) {
-            Some(key) => Look::Replies(execute(draft, &BlockingPop(args).only(key.name()), &mut environment)),
-            None => Look::Filled(filled),
+            Some(key) => {
+                PollResult::Replies(execute(draft, &BlockingPop(args).only(key.name()), &mut environment))
+            }
+            None => PollResult::Filled(filled),
         }
     }
 }

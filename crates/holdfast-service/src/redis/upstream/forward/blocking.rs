@@ -10,14 +10,14 @@ use holdfast_replica::requests::Consistency;
 use holdfast_replica::runtime::CALL_TIMEOUT;
 use tokio::time::{Instant, sleep};
 
-use super::gate::{Pass, not_done, unknown_outcome};
+use super::gate::{ForwardPermit, not_done, unknown_outcome};
 use super::router::Router;
-use super::trial::Tried;
+use super::trial::AllowedCommand;
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
 use crate::redis::connection::liveness::ClientLiveness;
 use crate::redis::errors::{reply_of, within};
-use crate::redis::upstream::node::Counted;
+use crate::redis::upstream::node::CounterGuard;
 
 /// Blocking commands that only the upstream supports.
 const OTHER_BLOCKING: [&str; 7] =
@@ -116,7 +116,7 @@ impl Router<'_> {
         ends: Option<Instant>,
         liveness: &ClientLiveness,
         stop: Pin<&mut impl Future<Output = ()>>,
-        pass: Pass<'_>,
+        pass: ForwardPermit<'_>,
     ) -> Result<Option<Reply>, Reply> {
         let Self { redis, upstream, .. } = *self;
         let unknown = |fault| unknown_outcome(&upstream.describe(&fault));
@@ -141,7 +141,7 @@ impl Router<'_> {
             () = stop => Err(Some(not_done("this node is shutting down"))),
             reply = self.must_give_up(caller, &tried, ends) => Err(Some(reply)),
         };
-        let _under_way = Counted::new(&upstream.under_way);
+        let _under_way = CounterGuard::new(&upstream.under_way);
         let reply = match replied {
             Ok(reply) => {
                 self.link = Some(open);
@@ -160,7 +160,12 @@ impl Router<'_> {
     }
 
     /// Resolves to a reply if the upstream is overdue, the caller loses permission, or the node loses its leader.
-    async fn must_give_up(&self, caller: &RedisCaller, tried: &Tried<'_>, ends: Option<Instant>) -> Reply {
+    async fn must_give_up(
+        &self,
+        caller: &RedisCaller,
+        tried: &AllowedCommand<'_>,
+        ends: Option<Instant>,
+    ) -> Reply {
         loop {
             sleep(CHECK_INTERVAL).await;
             if ends.is_some_and(|ends| ends.elapsed() > CHECK_INTERVAL) {
@@ -180,7 +185,7 @@ impl Router<'_> {
         }
     }
 
-    fn note_popped(&self, tried: &Tried<'_>) {
+    fn note_popped(&self, tried: &AllowedCommand<'_>) {
         let Some(observation) = &mut self.upstream.local().observation else { return };
         for name in &tried.written {
             observation.add_unverified(name);

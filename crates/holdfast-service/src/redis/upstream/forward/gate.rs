@@ -9,22 +9,22 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::errors::{reply_of, within};
-use crate::redis::upstream::node::{Counted, Upstream};
+use crate::redis::upstream::node::{CounterGuard, Upstream};
 
 /// How long a command waits for a new cluster to agree on its upstream.
 const DECISION_PATIENCE: Duration = Duration::from_secs(2);
 
 /// The permission to forward one batch.
-pub(super) struct Pass<'a> {
+pub(super) struct ForwardPermit<'a> {
     pub(super) migration_epoch: u64,
     pub(super) server: Server,
     pub(super) deadline: Instant,
-    _under_way: Counted<'a>,
+    _under_way: CounterGuard<'a>,
 }
 
 impl Upstream {
     /// Waits for any pause to end. Returns `None` if the cluster serves the keys itself.
-    pub(super) async fn pass(&self, caller: &mut RedisCaller) -> Result<Option<Pass<'_>>, Reply> {
+    pub(super) async fn pass(&self, caller: &mut RedisCaller) -> Result<Option<ForwardPermit<'_>>, Reply> {
         if self.serves_own_keys(&self.stage()) {
             return Ok(None);
         }
@@ -35,11 +35,11 @@ impl Upstream {
         Ok(pass)
     }
 
-    async fn wait_for_pass(&self, deadline: Instant) -> Result<Option<Pass<'_>>, Reply> {
+    async fn wait_for_pass(&self, deadline: Instant) -> Result<Option<ForwardPermit<'_>>, Reply> {
         self.wait_until_decided().await?;
         while !self.replica().wait_for_stage(|stage| !stage.phase.is_paused()).await.phase.is_local() {
             // Count the command before reading, so either a take-over waits for it or the read sees the take-over.
-            let under_way = Counted::new(&self.under_way);
+            let under_way = CounterGuard::new(&self.under_way);
             // The read is linearizable, so that a partitioned node does not forward a lock attempt that it could not confirm.
             let read = self.replica().read(Consistency::Linearizable, |table, _| {
                 self.follow_table(table);
@@ -47,7 +47,7 @@ impl Upstream {
             });
             let (stage, server) = read.await.map_err(|request_error| reply_of(&request_error.into()))?;
             if stage.phase == Phase::Forwarding {
-                return Ok(Some(Pass {
+                return Ok(Some(ForwardPermit {
                     migration_epoch: stage.migration_epoch,
                     server,
                     deadline,

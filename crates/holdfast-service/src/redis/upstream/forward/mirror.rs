@@ -11,7 +11,7 @@ use holdfast_redis::{ErrorKind, Protocol, REPLY_BYTES_MAX, Reply};
 use holdfast_replica::requests::Consistency;
 
 use crate::redis::pubsub::channels::{Subscriber, Topic};
-use crate::redis::upstream::node::{Counted, Upstream};
+use crate::redis::upstream::node::{CounterGuard, Upstream};
 use crate::redis::upstream::server::{Fault, Link, command};
 
 const MISSED: &str = "the keys were migrated, and this node may have missed messages during the switch";
@@ -23,7 +23,7 @@ pub struct Mirror<'a> {
     upstream: &'a Upstream,
     listener: Option<Box<Listener>>,
     /// Set while the connection has subscriptions that are not mirrored to the upstream.
-    unmirrored: Option<Counted<'a>>,
+    unmirrored: Option<CounterGuard<'a>>,
     /// The stage at the last [`Mirror::follow`].
     seen: Stage,
 }
@@ -75,7 +75,7 @@ impl<'a> Mirror<'a> {
             self.upstream.wait_until_decided().await?;
         }
         // Count the subscriber first, so either a hand-back waits for it or we see the hand-back below.
-        let counted = subscriber.map(|_| Counted::new(&self.upstream.unmirrored));
+        let counted = subscriber.map(|_| CounterGuard::new(&self.upstream.unmirrored));
         let was_unmirrored = std::mem::replace(&mut self.unmirrored, counted).is_some();
         let before = std::mem::replace(&mut self.seen, self.upstream.stage());
         match subscriber {

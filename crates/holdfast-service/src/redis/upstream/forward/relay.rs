@@ -8,9 +8,9 @@ use holdfast_core::upstream::{CHANNELS_MAX, Reach};
 use holdfast_redis::{ErrorKind, Kind, REPLY_BYTES_MAX, Reply, ReplyError};
 use tokio::time::{Instant, timeout_at};
 
-use super::gate::{Pass, not_done, unknown_outcome};
+use super::gate::{ForwardPermit, not_done, unknown_outcome};
 use super::router::Router;
-use super::trial::Tried;
+use super::trial::AllowedCommand;
 use crate::operation::Operation;
 use crate::redis::connection::caller::{RedisCaller, Request};
 use crate::redis::connection::liveness::ClientLiveness;
@@ -36,7 +36,7 @@ impl Router<'_> {
         caller: &RedisCaller,
         requests: &[Request],
         liveness: &ClientLiveness,
-        pass: &Pass<'_>,
+        pass: &ForwardPermit<'_>,
     ) -> Result<Vec<Reply>, Reply> {
         let call = self.redis.admit_as(caller, Operation::RunCommands, requests[0].command.name).await?;
         let mut open = self.take_link(caller, pass).await?;
@@ -54,7 +54,7 @@ impl Router<'_> {
         self.note_rewritten(&admitted);
         let commands = admitted.iter().map(|tried| tried.command.clone()).collect();
         let mut replies = self.exchange(open, commands, &admitted, pass).await?.into_iter();
-        let reply_to = |trial: Result<Tried<'_>, Reply>| match trial {
+        let reply_to = |trial: Result<AllowedCommand<'_>, Reply>| match trial {
             Ok(tried) => tried.finish(self.upstream, replies.next().expect("each command has a reply")),
             Err(refusal) => refusal,
         };
@@ -67,7 +67,7 @@ impl Router<'_> {
         caller: &mut RedisCaller,
         requests: &[Request],
         liveness: &ClientLiveness,
-        pass: &Pass<'_>,
+        pass: &ForwardPermit<'_>,
     ) -> Result<Vec<Reply>, Reply> {
         let call = self.redis.admit_as(caller, Operation::RunCommands, "exec").await?;
         let mut open = self.take_link(caller, pass).await?;
@@ -102,7 +102,7 @@ impl Router<'_> {
     pub(super) async fn take_link(
         &mut self,
         caller: &RedisCaller,
-        pass: &Pass<'_>,
+        pass: &ForwardPermit<'_>,
     ) -> Result<Box<OpenLink>, Reply> {
         let is_usable = |open: &mut OpenLink| {
             open.migration_epoch == pass.migration_epoch
@@ -136,8 +136,8 @@ impl Router<'_> {
         &mut self,
         mut open: Box<OpenLink>,
         mut commands: Vec<Command>,
-        trials: &[&Tried<'_>],
-        pass: &Pass<'_>,
+        trials: &[&AllowedCommand<'_>],
+        pass: &ForwardPermit<'_>,
     ) -> Result<Vec<Reply>, Reply> {
         let observed = self.note_forwarded(trials);
         if !observed.is_empty() {
@@ -191,7 +191,7 @@ impl Router<'_> {
         Ok(replies)
     }
 
-    fn failure(&self, fault: &Fault, trials: &[&Tried<'_>]) -> Reply {
+    fn failure(&self, fault: &Fault, trials: &[&AllowedCommand<'_>]) -> Reply {
         let why = self.upstream.describe(fault);
         if matches!(fault, Fault::Reply(ReplyError::TooLarge(_))) {
             self.upstream.note_unsupported(&format!("a reply of more than {REPLY_BYTES_MAX} bytes"));
@@ -202,7 +202,7 @@ impl Router<'_> {
     }
 
     /// Counts the commands and records their keys. Returns the keys to read before and after them for an observation.
-    pub(super) fn note_forwarded(&self, trials: &[&Tried<'_>]) -> Vec<Bytes> {
+    pub(super) fn note_forwarded(&self, trials: &[&AllowedCommand<'_>]) -> Vec<Bytes> {
         let mut local = self.upstream.local();
         local.forwarded += trials.len() as u64;
         let written = || trials.iter().flat_map(|tried| &tried.written);
@@ -217,7 +217,7 @@ impl Router<'_> {
 
     /// Marks keys that a batch writes more than once as unverified. The watcher may see an intermediate value that
     /// this node never reads.
-    fn note_rewritten(&self, trials: &[&Tried<'_>]) {
+    fn note_rewritten(&self, trials: &[&AllowedCommand<'_>]) {
         let Some(observation) = &mut self.upstream.local().observation else { return };
         let mut seen = BTreeSet::new();
         for name in trials.iter().flat_map(|tried| &tried.written).filter(|name| !seen.insert(*name)) {
@@ -237,7 +237,7 @@ impl Router<'_> {
     }
 }
 
-fn reach_of(db: u32, trials: &[&Tried<'_>]) -> Reach {
+fn reach_of(db: u32, trials: &[&AllowedCommand<'_>]) -> Reach {
     let has_written = trials.iter().any(|tried| !tried.written.is_empty());
     let published =
         trials.iter().map(|tried| tried.request).filter(|request| request.command.name == "publish");

@@ -34,7 +34,7 @@ const TIE_BREAKER: &[u8] = b"__Booksleeve_TieBreak";
 const CLUSTER_PROBE: &[u8] = b"redis.call('get', KEYS[1]) redis.call('get', KEYS[2])";
 
 /// A command that the caller may run.
-pub(super) struct Tried<'a> {
+pub(super) struct AllowedCommand<'a> {
     pub(super) request: &'a Request,
     /// The command to send to the upstream.
     pub(super) command: Command,
@@ -67,12 +67,12 @@ impl Router<'_> {
         call: &KeyCall,
         request: &'r Request,
         check: Option<Arc<CommandCheck>>,
-    ) -> Result<Result<Tried<'r>, Reply>, Reply> {
+    ) -> Result<Result<AllowedCommand<'r>, Reply>, Reply> {
         let accesses = Accesses::default();
         let mut environment = self.recording(accesses.clone(), check.clone());
         let mut draft = empty_draft();
         let start = draft.checkpoint();
-        let mut tried = Tried::new(request, check);
+        let mut tried = AllowedCommand::new(request, check);
         let ran = match request.command.kind {
             _ if request.command.name == UNKNOWN_COMMAND.name => {
                 let keys =
@@ -106,7 +106,7 @@ impl Router<'_> {
 
     async fn try_script(
         &self,
-        tried: &mut Tried<'_>,
+        tried: &mut AllowedCommand<'_>,
         draft: &mut Draft,
         environment: &Environment,
         caller: Option<&str>,
@@ -163,7 +163,7 @@ impl Router<'_> {
     }
 }
 
-impl<'a> Tried<'a> {
+impl<'a> AllowedCommand<'a> {
     fn new(request: &'a Request, check: Option<Arc<CommandCheck>>) -> Self {
         Self {
             request,

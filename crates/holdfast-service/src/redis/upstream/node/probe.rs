@@ -7,7 +7,7 @@ use crate::redis::upstream::server::{Fault, Identity, Link, Master, UpstreamConf
 
 /// What the probes have found.
 #[derive(Default)]
-pub(super) struct Probed {
+pub(super) struct ProbeResults {
     master: Option<Master>,
     /// The id of the last accepted server, and the master that the Sentinels reported at the time.
     accepted: Option<(String, Master)>,

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::direct_writes::DirectWrites;
 use super::left_behind::LOOKUPS_MAX;
 use super::observation::Observation;
-use super::probe::Probed;
+use super::probe::ProbeResults;
 use super::traffic::Notes;
 use crate::redis::upstream::server::{Fault, Identity, Link, UpstreamConfig};
 use crate::service::Service;
@@ -54,7 +54,7 @@ pub(crate) struct Local {
     pub(super) has_seen_keys: bool,
     /// See [`holdfast_core::LockTable::has_inherited_forwarding`].
     pub(super) has_inherited_forwarding: bool,
-    pub(super) probed: Probed,
+    pub(super) probed: ProbeResults,
     /// The time, key name and reason of the last rejection of a key that was not taken over.
     pub(super) left_behind: Option<(Instant, String, String)>,
     /// After a take-over, the server that the keys came from.
@@ -68,16 +68,16 @@ pub(crate) struct Local {
 }
 
 /// A guard that increments a counter, and decrements it on drop.
-pub(crate) struct Counted<'a>(&'a AtomicUsize);
+pub(crate) struct CounterGuard<'a>(&'a AtomicUsize);
 
-impl<'a> Counted<'a> {
+impl<'a> CounterGuard<'a> {
     pub(crate) fn new(counter: &'a AtomicUsize) -> Self {
         counter.fetch_add(1, SeqCst);
         Self(counter)
     }
 }
 
-impl Drop for Counted<'_> {
+impl Drop for CounterGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, SeqCst);
     }

@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_of_the_cluster_alone_is_always_written() {
+    fn a_hand_back_writes_a_key_that_only_the_cluster_changed() {
         for original in STATES {
             for own in STATES.into_iter().filter(|own| *own != original) {
                 assert_eq!(decide(changed(original), own, original, &HandBackRequest::default()), Replace);

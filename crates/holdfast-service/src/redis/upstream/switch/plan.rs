@@ -249,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_list_hides_no_odd_key_behind_many_similar_ones() {
+    fn a_truncated_key_list_groups_similar_keys_and_shows_the_others() {
         let fences = (100..600).map(|order| (0, format!("order:{order}:fence")));
         let keys = fences.chain([(0, "order:99".into()), (1, "order:7".into())]);
         let text = list(&Vec::from_iter(keys.map(|(db, name)| RemoteKey { db, name: name.into() })));
