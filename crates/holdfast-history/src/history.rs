@@ -30,7 +30,7 @@ pub struct Operation {
     /// The result.
     pub outcome: Outcome,
     /// For a Redis lock operation, the lock's fence, if another response reveals it.
-    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "take_fence", skip_serializing_if = "Option::is_none")]
     pub redis_lock_fence: Option<u64>,
 }
 

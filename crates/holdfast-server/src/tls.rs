@@ -53,7 +53,7 @@ impl Transport {
     /// Reloads the certificates regularly.
     pub(crate) async fn watch_certificates(self: Arc<Self>) -> Infallible {
         let Some(certificates) = self.certificates() else { return std::future::pending().await };
-        tracing::info!(directory = %certificates.directory().display(), revoked = certificates.revoked_count(), "certificates loaded");
+        tracing::info!(folder = %certificates.directory().display(), revoked = certificates.revoked_count(), "certificates loaded");
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             reload_certificates(certificates).await;
@@ -107,7 +107,7 @@ pub async fn reload_certificates(certificates: &Certificates) {
     // Some files may have been reloaded even if others are invalid.
     if certificates.generation() != generation {
         let revoked = certificates.revoked_count();
-        tracing::info!(directory = %certificates.directory().display(), revoked, "certificates reloaded");
+        tracing::info!(folder = %certificates.directory().display(), revoked, "certificates reloaded");
     }
     if let Ok(Err(error)) = reloaded
         && known_error.as_ref() != Some(&error)

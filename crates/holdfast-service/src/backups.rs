@@ -128,7 +128,7 @@ pub(crate) async fn run(replica: &NodeReplica, plan: &BackupPlan, stats: &Backup
             }
             Err(error) => {
                 stats.count_failure();
-                tracing::error!(%error, directory = %plan.dir.display(), "a backup has failed");
+                tracing::error!(%error, folder = %plan.dir.display(), "a backup has failed");
                 plan.every.min(RETRY_AFTER)
             }
         };
@@ -177,7 +177,7 @@ async fn on_own_thread<T: Send + 'static>(
             return result.map_err(|_| io::Error::other("the backup thread panicked"));
         }
         stats.count_failure();
-        tracing::error!(directory = %plan.dir.display(), "a backup is taking too long: check the disk of the backup directory");
+        tracing::error!(folder = %plan.dir.display(), "a backup is taking too long: check the disk of the backup directory");
     }
 }
 

@@ -415,7 +415,9 @@ async fn a_failed_scheduled_backup_is_logged_and_counted() {
         cluster.client(1).metric("holdfast_backup_failures_total").await.filter(|failures| *failures >= 2.0)
     })
     .await;
-    assert!(cluster.node(1).log().contains("a backup has failed"));
+    let log = cluster.node(1).log();
+    let line = log.lines().find(|line| line.contains("a backup has failed")).unwrap();
+    assert!(line.contains(&format!(" folder={}", directory.display())), "{line}");
     assert!(cluster.node(1).is_ready().await);
     fs::remove_file(&directory).unwrap();
     eventually(PATIENCE, "a backup is taken", async || files_of(&directory, 1).first().cloned()).await;

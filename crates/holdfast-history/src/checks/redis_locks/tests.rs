@@ -148,6 +148,14 @@ fn a_redis_acquire_with_an_extra_effect_is_found() {
 }
 
 #[test]
+fn the_json_verdict_reports_the_fence_of_a_redis_lock_as_take_fence() {
+    let mut story = taken(true);
+    story.reads(1_200..1_205).sees(&[("r", 6)], &[]);
+    let json = serde_json::to_string(&story.verdict()).unwrap();
+    assert!(json.contains(r#""take_fence":5"#), "{json}");
+}
+
+#[test]
 fn a_redis_lock_with_a_known_fence_is_checked_for_fence_order_and_expiry() {
     let mut story = taken(true);
     story.healthy(0);

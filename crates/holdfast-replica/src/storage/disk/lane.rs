@@ -200,9 +200,9 @@ impl Worker {
             let before = self.stats.set_stuck(stuck);
             let directory = self.guard.path().display();
             match (before, stuck) {
-                (Some(_), None) => tracing::info!(directory = %directory, "the disk is writable again"),
+                (Some(_), None) => tracing::info!(folder = %directory, "the disk is writable again"),
                 (before, Some(stuck)) if before != Some(stuck) => {
-                    tracing::error!(directory = %directory, "{stuck}: no writes are stored or acknowledged until this is fixed");
+                    tracing::error!(folder = %directory, "{stuck}: no writes are stored or acknowledged until this is fixed");
                 }
                 _ => {}
             }
@@ -228,7 +228,7 @@ impl Worker {
         let result = result.map_err(|error| self.guard.explain(error));
         if let Err(error) = &result {
             let directory = self.guard.path().display();
-            tracing::error!(directory = %directory, %error, "a disk write failed: closing its write queue");
+            tracing::error!(folder = %directory, %error, "a disk write failed: closing its write queue");
             self.failure.get_or_insert_with(|| error.to_string());
         }
         result

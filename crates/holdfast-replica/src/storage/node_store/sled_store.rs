@@ -84,7 +84,7 @@ impl SledNodeStore {
         })?;
         let hangs = opened.recv_timeout(OPEN_TIMEOUT) == Err(RecvTimeoutError::Timeout);
         if hangs {
-            tracing::error!(directory = %directory.display(), "timed out opening the node store; continuing without it");
+            tracing::error!(folder = %directory.display(), "timed out opening the node store; continuing without it");
             let mut state = shared.state();
             state.health.stopped = true;
             state.closing = true;
