@@ -35,21 +35,44 @@ fn dependency_cache(command: &str, target: &Path, cache: &Path) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
-#[test]
-fn the_cache_keeps_the_dependencies_but_not_our_crates() {
+const DEPENDENCY: &str = "debug/deps/libtokio-0123456789abcdef.rlib";
+const OUR_CRATE: &str = "debug/deps/libholdfast_core-0123456789abcdef.rlib";
+
+/// Saves a build, lets `change` modify the cache, and returns the libraries that are then restored.
+fn restored_after(change: impl FnOnce(&Path)) -> Vec<&'static str> {
     let directory = tempfile::tempdir().unwrap();
     let [first, second, cache] = ["first", "second", "cache"].map(|name| directory.path().join(name));
-    let libraries =
-        ["tokio", "holdfast_core"].map(|name| format!("debug/deps/lib{name}-0123456789abcdef.rlib"));
+    let libraries = [DEPENDENCY, OUR_CRATE];
     for name in [".fingerprint", "build", "deps"] {
         fs::create_dir_all(first.join("debug").join(name)).unwrap();
     }
     for library in &libraries {
-        fs::write(first.join(library), "").unwrap();
+        fs::write(first.join(library), "code").unwrap();
     }
     // CI saves after the build, and again at exit.
     dependency_cache("save", &first, &cache);
     dependency_cache("save", &first, &cache);
+    change(&cache);
     dependency_cache("restore", &second, &cache);
-    assert_eq!(libraries.map(|library| second.join(library).exists()), [true, false]);
+    libraries.into_iter().filter(|library| second.join(library).exists()).collect()
+}
+
+#[test]
+fn the_cache_keeps_the_dependencies_but_not_our_crates() {
+    assert_eq!(restored_after(|_| {}), [DEPENDENCY]);
+}
+
+#[test]
+fn a_damaged_cache_is_not_restored() {
+    assert!(restored_after(|cache| fs::write(cache.join(DEPENDENCY), "co").unwrap()).is_empty());
+}
+
+#[test]
+fn an_oversized_cache_is_not_restored() {
+    let restored = restored_after(|cache| {
+        fs::File::create(cache.join(DEPENDENCY)).unwrap().set_len(7 << 30).unwrap();
+        // Without checksums, only the size can prevent the restore.
+        fs::remove_file(cache.join("checksums")).unwrap();
+    });
+    assert!(restored.is_empty());
 }
