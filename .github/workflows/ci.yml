@@ -37,13 +37,26 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
-      - uses: actions/cache@v4
+      # A saved cache cannot be updated, so each run saves its own and restores the latest.
+      - uses: actions/cache/restore@v4
         with:
-          path: target
-          key: ${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.ci/run', 'scripts/ci/*', 'scripts/build-released') }}
-      - run: scripts/ci/in-debian .ci/run ${{ matrix.stages }}
+          path: |
+            target/dependencies
+            target/released/holdfast-*
+            target/cargo-registry
+          key: ${{ matrix.name }}-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: ${{ matrix.name }}-
+      - run: scripts/ci/in-debian env DEPENDENCY_CACHE=target/dependencies .ci/run ${{ matrix.stages }}
       - if: always()
         run: sudo chown --recursive "$USER" target
+      - if: always()
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            target/dependencies
+            target/released/holdfast-*
+            target/cargo-registry
+          key: ${{ matrix.name }}-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
@@ -57,6 +70,7 @@ jobs:
     env:
       CARGO_INCREMENTAL: "0"
       CARGO_PROFILE_DEV_DEBUG: "false"
+      DEPENDENCY_CACHE: target/dependencies
       STAGES: bases image package compose kubernetes
     steps:
       - uses: actions/checkout@v5
@@ -66,15 +80,26 @@ jobs:
           persist-credentials: false
       - run: rustup default 1.95
       - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring mmdebstrap python3-venv
-      - uses: actions/cache@v4
+      - uses: actions/cache/restore@v4
         with:
           path: |
-            target
+            target/dependencies
+            target/released/holdfast-*
             ~/.cargo/registry
-          key: docker-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
+          key: docker-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: docker-
+      - run: scripts/ci/dependency-cache restore
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" scripts/test --require-docker ${{ env.STAGES }}
       - if: always()
-        run: sudo chown --recursive "$USER" target ~/.cargo
+        run: sudo chown --recursive "$USER" target ~/.cargo && scripts/ci/dependency-cache save
+      - if: always()
+        uses: actions/cache/save@v4
+        with:
+          path: |
+            target/dependencies
+            target/released/holdfast-*
+            ~/.cargo/registry
+          key: docker-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
