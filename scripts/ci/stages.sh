@@ -69,14 +69,18 @@ call_and_log() {
 
 # Shortens the output of cargo and nextest. Cargo's own runner does not capture what the nodes of a passing test log.
 show_progress() {
-  local line passed=0 hidden=no
+  local line passed=0 hidden=no test_output=''
   while IFS= read -r line; do
+    [[ $line != 'test '* ]] || test_output=
     case $line in
       *' PASS ['* | 'test '*' ... ok' | ok) ((++passed % 100)) || echo "$passed tests have passed." ;;
       '  Executable '*) ;;
-      'running '[0-9]*' test'*) hidden=yes ;;
-      failures: | 'error: '*) hidden=no && printf '%s\n' "$line" ;;
-      *) [[ $hidden == yes ]] || printf '%s\n' "$line" ;;
+      'running '[0-9]*' test'*) hidden=yes test_output= ;;
+      'test result: ok'*) ;;
+      failures:) hidden=no && printf '%s\n' "$line" ;;
+      # If a test aborts the process, only its own output has its name and the cause.
+      'error: '*) printf '%s\n' "$test_output$line" && hidden=no test_output= ;;
+      *) if [[ $hidden == yes ]]; then test_output+=$line$'\n'; else printf '%s\n' "$line"; fi ;;
     esac
   done
 }
@@ -171,7 +175,7 @@ report() {
   local name failed=() left=()
   printf '\nAll stages (the CPU time excludes Docker and its containers):\n'
   cat "$LOGS/results"
-  for name in quick docs tests; do
+  for name in quick docs tests threads; do
     [[ ! -e $LOGS/$name.log ]] || count_tests "$LOGS/$name.log"
   done
   report_skips

@@ -22,9 +22,10 @@ fn passing_tests_are_only_counted() {
 #[test]
 fn failures_and_crashes_are_shown() {
     let failure = "failures:\n\n---- broken stdout ----\nassertion failed\ntest result: FAILED. 0 passed\n";
-    let crash = "error: test failed\n  process didn't exit successfully (signal: 6)";
-    let output =
-        format!("running 1 test\ntest broken ... FAILED\n{failure}running 2 tests\nINFO a log\n{crash}");
+    let crash = "test deep ... \nfatal runtime error: stack overflow\nerror: test failed\n  process didn't exit successfully (signal: 6)";
+    let output = format!(
+        "running 1 test\ntest broken ... FAILED\n{failure}running 2 tests\ntest noisy ... INFO a log\nok\n{crash}"
+    );
     assert_eq!(progress_of(&output), format!("{failure}{crash}\n"));
 }
 
