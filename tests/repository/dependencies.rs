@@ -188,7 +188,7 @@ fn public_methods(directory: &str) -> Vec<(String, String)> {
 fn every_public_operation_runs_through_the_checks() {
     const CHECKS: [&str; 7] = [
         // The router passes a command on to the service, or to its own checked relay.
-        "self.upstream.pass(",
+        "self.upstream.permit(",
         "self.forward(",
         "self.run(context, Operation::",
         "self.run_acquire(context, Operation::",

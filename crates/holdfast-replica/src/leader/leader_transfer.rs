@@ -67,7 +67,7 @@ impl<R: Runtime> LeaderTransfer<R> {
     /// Transfers leadership to a healthy follower, or failing that to one that is only slow or lagging. Returns whether
     /// a transfer was started.
     pub(crate) async fn step_down(&self) -> bool {
-        let successor = match self.first_fit(&self.successors()).await {
+        let successor = match self.first_eligible(&self.successors()).await {
             Ok(successor) => Some(successor),
             Err(unfit) => unfit.into_iter().find(|(_, why)| why.is_behind()).map(|(node, _)| node),
         };
@@ -77,7 +77,7 @@ impl<R: Runtime> LeaderTransfer<R> {
     }
 
     /// The first candidate that can take over immediately, or why each one cannot.
-    pub(crate) async fn first_fit(
+    pub(crate) async fn first_eligible(
         &self,
         candidates: &[PeerAddress],
     ) -> Result<NodeId, Vec<(NodeId, IneligibleReason)>> {

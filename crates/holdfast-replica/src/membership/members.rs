@@ -438,10 +438,10 @@ impl<R: Runtime> Members<R> {
             self.consensus.membership().addr(to).ok_or_else(|| no_such_member(to))?;
             candidates.retain(|candidate| candidate.node == to);
         }
-        let mut found = self.transfer.first_fit(&candidates).await;
+        let mut found = self.transfer.first_eligible(&candidates).await;
         // Check again, so that one brief stall does not fail the transfer.
         if found.as_ref().is_err_and(|unfit| unfit.iter().any(|(_, why)| why.is_behind())) {
-            found = self.transfer.first_fit(&candidates).await;
+            found = self.transfer.first_eligible(&candidates).await;
         }
         found.map_err(|unfit| {
             let reasons: Vec<_> = unfit.iter().map(|(node, why)| format!("node {node} {why}")).collect();

@@ -41,8 +41,8 @@ impl Service {
         consistency: Consistency,
     ) -> ServiceResult<OwnerStatus> {
         self.run(context, Operation::ListHolds, Scope::Selection(selection), || async move {
-            let wanted = AttemptFilter { selection, owner: &owner, max_fence: Fence::MAX, limit };
-            let found = self.attempts(context, Permission::Read, wanted, consistency).await?;
+            let attempt_filter = AttemptFilter { selection, owner: &owner, max_fence: Fence::MAX, limit };
+            let found = self.attempts(context, Permission::Read, attempt_filter, consistency).await?;
             let redis_connections = match found.takers.is_empty() {
                 true => None,
                 false => Some(self.redis_clients.connections_of(&self.replica, owner.as_str()).await),
@@ -81,9 +81,10 @@ impl Service {
             context.audit_field("fence", max_fence.map(|fence| fence.0));
             let by = context.intervention(by);
             let max_fence = max_fence.unwrap_or(Fence::MAX);
-            let wanted = AttemptFilter { selection, owner: &owner, max_fence, limit: ENDED_MAX };
-            let found =
-                self.attempts(context, Permission::Operate, wanted, Consistency::Linearizable).await?;
+            let attempt_filter = AttemptFilter { selection, owner: &owner, max_fence, limit: ENDED_MAX };
+            let found = self
+                .attempts(context, Permission::Operate, attempt_filter, Consistency::Linearizable)
+                .await?;
             let ended = self.end_attempts(context, &found, &by).await?;
             let (of, who, why) = (owner.as_str(), by.by.as_str(), by.reason.as_str());
             let OwnerReleased { released, left, .. } = ended;

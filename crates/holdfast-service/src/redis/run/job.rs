@@ -91,7 +91,7 @@ impl Job {
             draft.roll_back(start);
             done.acquires = AcquireCounts::default();
         } else if draft.has_taken_since(start) {
-            done.taking_commands = commands.len();
+            done.acquiring_commands = commands.len();
         }
         Ok(done)
     }
@@ -179,7 +179,7 @@ pub(super) struct Done {
     /// Whether a release exceeded the key space's size limit.
     pub(super) uses_reserve: bool,
     /// How many of the commands have taken a lock, alone or in their transaction.
-    pub(super) taking_commands: usize,
+    pub(super) acquiring_commands: usize,
 }
 
 impl Done {
@@ -195,7 +195,7 @@ impl Done {
         self.replied.must_close = next.replied.must_close;
         self.unasked = next.unasked;
         self.uses_reserve = next.uses_reserve;
-        self.taking_commands += next.taking_commands;
+        self.acquiring_commands += next.acquiring_commands;
         self.acquires.add_refused(next.acquires);
     }
 }

@@ -28,7 +28,7 @@ impl RedisService {
         };
         done.acquires.granted.extend(draft.taken().cloned());
         job.liveness.note_acquires(&done.acquires.granted);
-        job.liveness.set_acquiring(match done.taking_commands {
+        job.liveness.set_acquiring(match done.acquiring_commands {
             0 => Acquiring::Nothing,
             count if count == job.commands.len() => Acquiring::OnlyLocks,
             _ => Acquiring::AmongOther,

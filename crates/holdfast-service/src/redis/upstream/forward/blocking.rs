@@ -48,11 +48,11 @@ impl Router<'_> {
         let mut ends = timeout.and_then(|timeout| Instant::now().checked_add(timeout));
         let mut request = request.clone();
         let mut stop = pin!(stop.fuse());
-        let mut pass = self.upstream.pass(caller).await?;
+        let mut permit = self.upstream.permit(caller).await?;
         loop {
-            let reply = match pass {
-                Some(pass) => {
-                    Box::pin(self.pop_at_upstream(caller, &request, ends, liveness, stop.as_mut(), pass))
+            let reply = match permit {
+                Some(permit) => {
+                    Box::pin(self.pop_at_upstream(caller, &request, ends, liveness, stop.as_mut(), permit))
                         .await?
                 }
                 None => self.pop_at_cluster(caller, &request, liveness, stop.as_mut()).await?,
@@ -62,7 +62,7 @@ impl Router<'_> {
             }
             lookup(&request.args)?;
             caller.time_lost = Duration::ZERO;
-            pass = self.upstream.pass(caller).await?;
+            permit = self.upstream.permit(caller).await?;
             if Box::pin(self.is_late_for_switch()).await {
                 ends = Some(Instant::now());
             }
@@ -91,7 +91,7 @@ impl Router<'_> {
         stop: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<Option<Reply>, Reply> {
         lookup(&request.args)?;
-        let tried = self.begin_local();
+        let local_try = self.begin_local();
         let ended = async {
             tokio::select! {
                 () = stop => {}
@@ -103,7 +103,9 @@ impl Router<'_> {
             self.redis.blocking_pop(caller, request, liveness, ended).await
         };
         match pop.await {
-            Err(reply) if self.has_met_switch(&tried, &reply) && !self.redis.service.is_closing() => Ok(None),
+            Err(reply) if self.has_met_switch(&local_try, &reply) && !self.redis.service.is_closing() => {
+                Ok(None)
+            }
             result => result.map(Some),
         }
     }
@@ -116,30 +118,30 @@ impl Router<'_> {
         ends: Option<Instant>,
         liveness: &ClientLiveness,
         stop: Pin<&mut impl Future<Output = ()>>,
-        pass: ForwardPermit<'_>,
+        permit: ForwardPermit<'_>,
     ) -> Result<Option<Reply>, Reply> {
         let Self { redis, upstream, .. } = *self;
         let unknown = |fault| unknown_outcome(&upstream.describe(&fault));
         let call = redis.admit_as(caller, Operation::RunCommands, request.command.name).await?;
-        let mut open = self.take_link(caller, &pass).await?;
+        let mut open = self.take_link(caller, &permit).await?;
         let check = redis.command_check(caller, request.command.name);
-        let tried =
-            within(pass.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
-        let tried = tried.and_then(|tried| tried.admit(true, liveness).map(|()| tried));
+        let allowed =
+            within(permit.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
+        let allowed = allowed.and_then(|allowed| allowed.admit(true, liveness).map(|()| allowed));
         check.inspect(|check| check.finish(None));
-        let tried = tried?;
+        let allowed = allowed?;
         let _blocked = redis.begin_blocking(&call)?;
-        self.note_forwarded(&[&tried]);
-        within(pass.deadline, open.link.send(vec![tried.command.clone()])).await?.map_err(unknown)?;
-        let migration_epoch = pass.migration_epoch;
-        drop(pass); // A take-over does not wait for a blocked client.
+        self.note_forwarded(&[&allowed]);
+        within(permit.deadline, open.link.send(vec![allowed.command.clone()])).await?.map_err(unknown)?;
+        let migration_epoch = permit.migration_epoch;
+        drop(permit); // A take-over does not wait for a blocked client.
         let replied = tokio::select! {
             biased;
             reply = open.link.receive(REPLY_BYTES_MAX) => Ok(reply.map_err(unknown)?),
             _ = upstream.replica().wait_for_stage(|stage| stage.migration_epoch > migration_epoch) => Err(None),
             () = liveness.gone() => Err(Some(Reply::NullArray)),
             () = stop => Err(Some(not_done("this node is shutting down"))),
-            reply = self.must_give_up(caller, &tried, ends) => Err(Some(reply)),
+            reply = self.must_give_up(caller, &allowed, ends) => Err(Some(reply)),
         };
         let _under_way = CounterGuard::new(&upstream.under_way);
         let reply = match replied {
@@ -153,17 +155,17 @@ impl Router<'_> {
             },
         };
         if !matches!(reply, Reply::Null | Reply::NullArray) {
-            self.note_popped(&tried);
+            self.note_popped(&allowed);
             upstream.confirm(migration_epoch, Instant::now() + CALL_TIMEOUT).await?;
         }
-        Ok(Some(tried.finish(upstream, reply)))
+        Ok(Some(allowed.finish(upstream, reply)))
     }
 
     /// Resolves to a reply if the upstream is overdue, the caller loses permission, or the node loses its leader.
     async fn must_give_up(
         &self,
         caller: &RedisCaller,
-        tried: &AllowedCommand<'_>,
+        allowed: &AllowedCommand<'_>,
         ends: Option<Instant>,
     ) -> Reply {
         loop {
@@ -171,9 +173,9 @@ impl Router<'_> {
             if ends.is_some_and(|ends| ends.elapsed() > CHECK_INTERVAL) {
                 return Reply::NullArray;
             }
-            if let Some(check) = self.redis.command_check(caller, tried.request.command.name)
+            if let Some(check) = self.redis.command_check(caller, allowed.request.command.name)
                 && let Err(error) =
-                    tried.written.iter().try_for_each(|name| check.require(Access::Write, name))
+                    allowed.written.iter().try_for_each(|name| check.require(Access::Write, name))
             {
                 check.finish(None);
                 return reply_of(&error);
@@ -185,9 +187,9 @@ impl Router<'_> {
         }
     }
 
-    fn note_popped(&self, tried: &AllowedCommand<'_>) {
+    fn note_popped(&self, allowed: &AllowedCommand<'_>) {
         let Some(observation) = &mut self.upstream.local().observation else { return };
-        for name in &tried.written {
+        for name in &allowed.written {
             observation.add_unverified(name);
         }
     }

@@ -24,18 +24,18 @@ pub(super) struct ForwardPermit<'a> {
 
 impl Upstream {
     /// Waits for any pause to end. Returns `None` if the cluster serves the keys itself.
-    pub(super) async fn pass(&self, caller: &mut RedisCaller) -> Result<Option<ForwardPermit<'_>>, Reply> {
+    pub(super) async fn permit(&self, caller: &mut RedisCaller) -> Result<Option<ForwardPermit<'_>>, Reply> {
         if self.serves_own_keys(&self.stage()) {
             return Ok(None);
         }
         let begun = Instant::now();
         let deadline = caller.deadline();
-        let pass = Box::pin(within(deadline - COMMIT_TIME_MIN, self.wait_for_pass(deadline))).await??;
+        let permit = Box::pin(within(deadline - COMMIT_TIME_MIN, self.wait_for_permit(deadline))).await??;
         caller.time_lost += begun.elapsed();
-        Ok(pass)
+        Ok(permit)
     }
 
-    async fn wait_for_pass(&self, deadline: Instant) -> Result<Option<ForwardPermit<'_>>, Reply> {
+    async fn wait_for_permit(&self, deadline: Instant) -> Result<Option<ForwardPermit<'_>>, Reply> {
         self.wait_until_decided().await?;
         while !self.replica().wait_for_stage(|stage| !stage.phase.is_paused()).await.phase.is_local() {
             // Count the command before reading, so either a take-over waits for it or the read sees the take-over.

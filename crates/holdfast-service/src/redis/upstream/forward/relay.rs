@@ -36,26 +36,27 @@ impl Router<'_> {
         caller: &RedisCaller,
         requests: &[Request],
         liveness: &ClientLiveness,
-        pass: &ForwardPermit<'_>,
+        permit: &ForwardPermit<'_>,
     ) -> Result<Vec<Reply>, Reply> {
         let call = self.redis.admit_as(caller, Operation::RunCommands, requests[0].command.name).await?;
-        let mut open = self.take_link(caller, pass).await?;
+        let mut open = self.take_link(caller, permit).await?;
         let mut trials = Vec::new();
         for request in requests {
             let check = self.redis.command_check(caller, request.command.name);
-            let tried =
-                within(pass.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
-            trials.push(tried.and_then(|tried| {
-                tried.admit(tried.is_rate_limited(self.has_watched), liveness).map(|()| tried)
+            let allowed =
+                within(permit.deadline, self.try_out(&mut open.link, &call, request, check.clone()))
+                    .await??;
+            trials.push(allowed.and_then(|allowed| {
+                allowed.admit(allowed.is_rate_limited(self.has_watched), liveness).map(|()| allowed)
             }));
             check.inspect(|check| check.finish(None));
         }
         let admitted: Vec<_> = trials.iter().flatten().collect();
         self.note_rewritten(&admitted);
-        let commands = admitted.iter().map(|tried| tried.command.clone()).collect();
-        let mut replies = self.exchange(open, commands, &admitted, pass).await?.into_iter();
+        let commands = admitted.iter().map(|allowed| allowed.command.clone()).collect();
+        let mut replies = self.exchange(open, commands, &admitted, permit).await?.into_iter();
         let reply_to = |trial: Result<AllowedCommand<'_>, Reply>| match trial {
-            Ok(tried) => tried.finish(self.upstream, replies.next().expect("each command has a reply")),
+            Ok(allowed) => allowed.finish(self.upstream, replies.next().expect("each command has a reply")),
             Err(refusal) => refusal,
         };
         Ok(trials.into_iter().map(reply_to).collect())
@@ -67,25 +68,28 @@ impl Router<'_> {
         caller: &mut RedisCaller,
         requests: &[Request],
         liveness: &ClientLiveness,
-        pass: &ForwardPermit<'_>,
+        permit: &ForwardPermit<'_>,
     ) -> Result<Vec<Reply>, Reply> {
         let call = self.redis.admit_as(caller, Operation::RunCommands, "exec").await?;
-        let mut open = self.take_link(caller, pass).await?;
+        let mut open = self.take_link(caller, permit).await?;
         if self.has_watched && !std::mem::take(&mut open.has_all_watches) {
             return Err(Reply::NullArray);
         }
         let check = self.redis.command_check(caller, "exec");
         let mut trials = Vec::new();
         for request in requests {
-            let tried =
-                within(pass.deadline, self.try_out(&mut open.link, &call, request, check.clone())).await??;
-            trials.push(tried.and_then(|tried| tried.admit(tried.acquires, liveness).map(|()| tried)));
+            let allowed =
+                within(permit.deadline, self.try_out(&mut open.link, &call, request, check.clone()))
+                    .await??;
+            trials.push(
+                allowed.and_then(|allowed| allowed.admit(allowed.acquires, liveness).map(|()| allowed)),
+            );
         }
         check.inspect(|check| check.finish(None));
         let trials: Vec<_> = trials.into_iter().collect::<Result<_, _>>()?;
-        let queued = trials.iter().map(|tried| tried.command.clone());
+        let queued = trials.iter().map(|allowed| allowed.command.clone());
         let commands = [command(&["MULTI"])].into_iter().chain(queued).chain([command(&["EXEC"])]).collect();
-        let replies = match self.exchange(open, commands, &Vec::from_iter(&trials), pass).await?.pop() {
+        let replies = match self.exchange(open, commands, &Vec::from_iter(&trials), permit).await?.pop() {
             Some(Reply::Array(replies)) => replies,
             refusal => return Err(refusal.unwrap_or(Reply::NullArray)),
         };
@@ -95,17 +99,17 @@ impl Router<'_> {
                 self.link = None; // The link's cached database number is now stale.
             }
         }
-        Ok(trials.iter().zip(replies).map(|(tried, reply)| tried.finish(self.upstream, reply)).collect())
+        Ok(trials.iter().zip(replies).map(|(allowed, reply)| allowed.finish(self.upstream, reply)).collect())
     }
 
     /// Takes or opens the connection's link, ready for the next command. The link closes unless the caller puts it back.
     pub(super) async fn take_link(
         &mut self,
         caller: &RedisCaller,
-        pass: &ForwardPermit<'_>,
+        permit: &ForwardPermit<'_>,
     ) -> Result<Box<OpenLink>, Reply> {
         let is_usable = |open: &mut OpenLink| {
-            open.migration_epoch == pass.migration_epoch
+            open.migration_epoch == permit.migration_epoch
                 && open.link.protocol == self.protocol
                 && open.link.is_open()
         };
@@ -114,8 +118,8 @@ impl Router<'_> {
             let mut open = match kept {
                 Some(open) => open,
                 None => Box::new(OpenLink {
-                    link: self.upstream.connect(&pass.server, self.protocol).await?,
-                    migration_epoch: pass.migration_epoch,
+                    link: self.upstream.connect(&permit.server, self.protocol).await?,
+                    migration_epoch: permit.migration_epoch,
                     has_all_watches: false,
                 }),
             };
@@ -128,7 +132,7 @@ impl Router<'_> {
             open.link.select(caller.db.into()).await.map_err(|fault| self.upstream.describe(&fault))?;
             Ok(open)
         };
-        within(pass.deadline, prepare).await?.map_err(|why: String| not_done(&why))
+        within(permit.deadline, prepare).await?.map_err(|why: String| not_done(&why))
     }
 
     /// Sends the commands, and returns their replies once they are confirmed.
@@ -137,7 +141,7 @@ impl Router<'_> {
         mut open: Box<OpenLink>,
         mut commands: Vec<Command>,
         trials: &[&AllowedCommand<'_>],
-        pass: &ForwardPermit<'_>,
+        permit: &ForwardPermit<'_>,
     ) -> Result<Vec<Reply>, Reply> {
         let observed = self.note_forwarded(trials);
         if !observed.is_empty() {
@@ -145,7 +149,7 @@ impl Router<'_> {
             commands.push(digests_command(observed.clone()));
         }
         let round_trip =
-            timeout_at(pass.deadline, self.round_trip(&mut open.link, commands, pass.deadline)).await;
+            timeout_at(permit.deadline, self.round_trip(&mut open.link, commands, permit.deadline)).await;
         let mut replies =
             round_trip.unwrap_or(Err(Fault::Timeout)).map_err(|fault| self.failure(&fault, trials))?;
         let db = open.link.db;
@@ -157,8 +161,8 @@ impl Router<'_> {
             let after = replies.remove(replies.len() - 1);
             self.note_changes(&observed, &replies.remove(0), &after);
         }
-        self.upstream.confirm(pass.migration_epoch, pass.deadline).await?;
-        let _ = timeout_at(pass.deadline, self.upstream.note_reach(reach_of(db, trials))).await;
+        self.upstream.confirm(permit.migration_epoch, permit.deadline).await?;
+        let _ = timeout_at(permit.deadline, self.upstream.note_reach(reach_of(db, trials))).await;
         Ok(replies)
     }
 
@@ -195,7 +199,7 @@ impl Router<'_> {
         let why = self.upstream.describe(fault);
         if matches!(fault, Fault::Reply(ReplyError::TooLarge(_))) {
             self.upstream.note_unsupported(&format!("a reply of more than {REPLY_BYTES_MAX} bytes"));
-        } else if trials.iter().all(|tried| tried.request.command.kind == Kind::Read) {
+        } else if trials.iter().all(|allowed| allowed.request.command.kind == Kind::Read) {
             return not_done(&why);
         }
         unknown_outcome(&why)
@@ -205,7 +209,7 @@ impl Router<'_> {
     pub(super) fn note_forwarded(&self, trials: &[&AllowedCommand<'_>]) -> Vec<Bytes> {
         let mut local = self.upstream.local();
         local.forwarded += trials.len() as u64;
-        let written = || trials.iter().flat_map(|tried| &tried.written);
+        let written = || trials.iter().flat_map(|allowed| &allowed.written);
         for name in written() {
             local.notes.add_name(name);
         }
@@ -220,7 +224,7 @@ impl Router<'_> {
     fn note_rewritten(&self, trials: &[&AllowedCommand<'_>]) {
         let Some(observation) = &mut self.upstream.local().observation else { return };
         let mut seen = BTreeSet::new();
-        for name in trials.iter().flat_map(|tried| &tried.written).filter(|name| !seen.insert(*name)) {
+        for name in trials.iter().flat_map(|allowed| &allowed.written).filter(|name| !seen.insert(*name)) {
             observation.add_unverified(name);
         }
     }
@@ -238,9 +242,9 @@ impl Router<'_> {
 }
 
 fn reach_of(db: u32, trials: &[&AllowedCommand<'_>]) -> Reach {
-    let has_written = trials.iter().any(|tried| !tried.written.is_empty());
+    let has_written = trials.iter().any(|allowed| !allowed.written.is_empty());
     let published =
-        trials.iter().map(|tried| tried.request).filter(|request| request.command.name == "publish");
+        trials.iter().map(|allowed| allowed.request).filter(|request| request.command.name == "publish");
     Reach {
         databases: u8::try_from(db).into_iter().filter(|_| has_written).collect(),
         channels: published

@@ -47,16 +47,16 @@ impl<'a> Router<'a> {
         liveness: &Arc<ClientLiveness>,
     ) -> Result<Replies, Reply> {
         loop {
-            if let Some(pass) = self.upstream.pass(caller).await? {
-                let replies = Box::pin(self.relay_batch(caller, requests, liveness, &pass)).await?;
+            if let Some(permit) = self.upstream.permit(caller).await? {
+                let replies = Box::pin(self.relay_batch(caller, requests, liveness, &permit)).await?;
                 return Ok(Replies { replies, must_close: false });
             }
-            let tried = self.begin_local();
+            let local_try = self.begin_local();
             let replied = self.redis.run_batch(caller, requests, watches, liveness).await?;
-            if !replied.replies.iter().all(|reply| self.has_met_switch(&tried, reply)) {
+            if !replied.replies.iter().all(|reply| self.has_met_switch(&local_try, reply)) {
                 return Ok(replied);
             }
-            caller.time_lost += tried.begun.elapsed();
+            caller.time_lost += local_try.begun.elapsed();
         }
     }
 
@@ -69,21 +69,22 @@ impl<'a> Router<'a> {
         liveness: &Arc<ClientLiveness>,
     ) -> Result<Replies, Reply> {
         loop {
-            let pass = self.upstream.pass(caller).await?;
+            let permit = self.upstream.permit(caller).await?;
             let has_local_watches = !watches.is_empty() || !watches.are_unchanged(&mut empty_draft());
-            match pass {
+            match permit {
                 Some(_) if has_local_watches => return Err(Reply::NullArray),
-                Some(pass) => {
-                    let replies = Box::pin(self.relay_transaction(caller, requests, liveness, &pass)).await?;
+                Some(permit) => {
+                    let replies =
+                        Box::pin(self.relay_transaction(caller, requests, liveness, &permit)).await?;
                     return Ok(Replies { replies, must_close: false });
                 }
                 None if self.has_watched => return Err(Reply::NullArray),
                 None => {}
             }
-            let tried = self.begin_local();
+            let local_try = self.begin_local();
             match self.redis.run_transaction(caller, requests, std::mem::take(&mut watches), liveness).await {
-                Err(reply) if self.has_met_switch(&tried, &reply) => {
-                    caller.time_lost += tried.begun.elapsed()
+                Err(reply) if self.has_met_switch(&local_try, &reply) => {
+                    caller.time_lost += local_try.begun.elapsed()
                 }
                 result => return result,
             }
@@ -109,10 +110,10 @@ impl<'a> Router<'a> {
                 self.has_watched = true;
                 return Ok(());
             }
-            let tried = self.begin_local();
+            let local_try = self.begin_local();
             match self.redis.watch(caller, watches, &request.args[1..]).await {
-                Err(reply) if self.has_met_switch(&tried, &reply) => {
-                    caller.time_lost += tried.begun.elapsed()
+                Err(reply) if self.has_met_switch(&local_try, &reply) => {
+                    caller.time_lost += local_try.begun.elapsed()
                 }
                 result => return result,
             }
@@ -145,9 +146,9 @@ impl<'a> Router<'a> {
         caller: &mut RedisCaller,
         request: &Request,
     ) -> Result<Option<Reply>, Reply> {
-        let Some(pass) = self.upstream.pass(caller).await? else { return Ok(None) };
+        let Some(permit) = self.upstream.permit(caller).await? else { return Ok(None) };
         let liveness = ClientLiveness::default();
-        let reply = Box::pin(self.relay_batch(caller, std::slice::from_ref(request), &liveness, &pass))
+        let reply = Box::pin(self.relay_batch(caller, std::slice::from_ref(request), &liveness, &permit))
             .await?
             .remove(0);
         if reply.is_error() { Err(reply) } else { Ok(Some(reply)) }
@@ -159,11 +160,11 @@ impl<'a> Router<'a> {
     }
 
     /// Whether a switch between stores prevented the command from running.
-    pub(super) fn has_met_switch(&self, tried: &LocalTry, reply: &Reply) -> bool {
+    pub(super) fn has_met_switch(&self, local_try: &LocalTry, reply: &Reply) -> bool {
         if reply.error_kind() != Some(ErrorKind::Loading) {
             return false;
         }
         let stage = self.upstream.stage();
-        stage.revision != tried.revision || !stage.phase.is_local()
+        stage.revision != local_try.revision || !stage.phase.is_local()
     }
 }

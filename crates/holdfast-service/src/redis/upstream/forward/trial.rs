@@ -72,28 +72,28 @@ impl Router<'_> {
         let mut environment = self.recording(accesses.clone(), check.clone());
         let mut draft = empty_draft();
         let start = draft.checkpoint();
-        let mut tried = AllowedCommand::new(request, check);
+        let mut allowed = AllowedCommand::new(request, check);
         let ran = match request.command.kind {
             _ if request.command.name == UNKNOWN_COMMAND.name => {
                 let keys =
                     link.try_call([command(&["COMMAND", "GETKEYS"]), request.args.to_vec()].concat()).await;
-                tried.try_unknown(
+                allowed.try_unknown(
                     keys.map_err(|fault| not_done(&self.upstream.describe(&fault)))?,
                     &environment,
                 )
             }
-            Kind::Script => self.try_script(&mut tried, &mut draft, &environment, call.caller_name()).await,
-            Kind::Read | Kind::Write => tried.try_command(&mut draft, &mut environment),
-            Kind::Connection => tried.try_other(&environment),
+            Kind::Script => self.try_script(&mut allowed, &mut draft, &environment, call.caller_name()).await,
+            Kind::Read | Kind::Write => allowed.try_command(&mut draft, &mut environment),
+            Kind::Connection => allowed.try_other(&environment),
         };
-        if let Some(refusal) = tried.check.as_ref().and_then(|check| check.refusal()) {
+        if let Some(refusal) = allowed.check.as_ref().and_then(|check| check.refusal()) {
             return Ok(Err(reply_of(&refusal)));
         }
         if draft.effects_since(start).any(|effect| matches!(effect, Effect::Flush(_))) {
             return Ok(Err(script_text::not_forwarded("a flush")));
         }
-        tried.learn(&draft, &accesses);
-        Ok(ran.map(|()| tried))
+        allowed.learn(&draft, &accesses);
+        Ok(ran.map(|()| allowed))
     }
 
     fn recording(&self, accesses: Accesses, check: Option<Arc<CommandCheck>>) -> Environment {
@@ -106,34 +106,34 @@ impl Router<'_> {
 
     async fn try_script(
         &self,
-        tried: &mut AllowedCommand<'_>,
+        allowed: &mut AllowedCommand<'_>,
         draft: &mut Draft,
         environment: &Environment,
         caller: Option<&str>,
     ) -> Result<(), Reply> {
-        let eval = Arc::new(Eval::parse(&tried.request.args)?);
+        let eval = Arc::new(Eval::parse(&allowed.request.args)?);
         let Some(text) = self.text_of(&eval.source).await else {
             // The upstream answers NOSCRIPT to this, also in a transaction. The client then sends the text.
-            tried.command = command(&["EVALSHA", &"0".repeat(40), "0"]);
+            allowed.command = command(&["EVALSHA", &"0".repeat(40), "0"]);
             return Ok(());
         };
-        tried.command[0] = if eval.read_only { "EVAL_RO" } else { "EVAL" }.into();
-        tried.command[1] = text.clone();
-        tried.unsupported = script_text::unsupported(&text)?;
+        allowed.command[0] = if eval.read_only { "EVAL_RO" } else { "EVAL" }.into();
+        allowed.command[1] = text.clone();
+        allowed.unsupported = script_text::unsupported(&text)?;
         for key in &eval.keys {
             (environment.permissions)(if eval.read_only { Access::Read } else { Access::Write }, key);
         }
-        let cached = match self.redis.script_of(&tried.command, caller).await {
+        let cached = match self.redis.script_of(&allowed.command, caller).await {
             Ok((cached, _)) => cached,
             Err(error) => {
-                tried.unsupported.push(format!("the script {:.8}: {}", sha1_hex(&text), line_of(&error)));
+                allowed.unsupported.push(format!("the script {:.8}: {}", sha1_hex(&text), line_of(&error)));
                 self.redis.scripts.add_text(Bytes::copy_from_slice(&text));
                 return Ok(());
             }
         };
         let outcome = self.redis.engine.eval(&cached.script, &eval, draft, environment, caller).await;
         match outcome.shortfall {
-            Some(Shortfall::Command(name)) => tried.unsupported.push(script_text::lacks_command(&name)?),
+            Some(Shortfall::Command(name)) => allowed.unsupported.push(script_text::lacks_command(&name)?),
             // It might block the upstream forever.
             Some(Shortfall::Limit) => {
                 self.upstream
@@ -143,7 +143,7 @@ impl Router<'_> {
             Some(Shortfall::Busy) => return Err(outcome.reply),
             // The script failed without reading a key, so it would fail on any data.
             None if outcome.reply.is_error() && draft.is_blind() => {
-                tried
+                allowed
                     .unsupported
                     .push(format!("the script {:.8}, which fails at the Redis port", cached.script.sha()));
             }
