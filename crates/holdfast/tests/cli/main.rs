@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
+mod background_processes;
 #[path = "../../../holdfast-client/tests/client/certificate_cases.rs"]
 mod certificate_cases;
 mod check;
@@ -25,7 +26,6 @@ mod host_names;
 mod huge_pages;
 mod job_control;
 mod jobs;
-mod leftovers;
 mod losses;
 mod missing_name;
 mod nested;
