@@ -9,7 +9,7 @@ use test_support::require_program;
 use crate::mariadb::Mariadb;
 use crate::postgresql::Postgresql;
 use crate::programs::{
-    GUIDE, assert_failed, example, path, run_sqlalchemy_app, run_with_input, succeeded, text,
+    TOOLS_GUIDE, assert_failed, example, path, run_sqlalchemy_app, run_with_input, succeeded, text,
 };
 use crate::sqlite::Sqlite;
 use crate::store::{Refusal, Store, Value, assert_stale};
@@ -46,7 +46,12 @@ fn mariadb_guards_install_as_a_migration() {
     let url = format!("mysql://root@/dbmate?socket={}", socket.display());
     assert_dbmate_installs(&url, &sql, &Mariadb::empty(&server, "dbmate"));
     let url = format!("mysql+pymysql://root@/alembic?unix_socket={}", socket.display());
-    assert_alembic_installs(&url, &sql, &example(GUIDE, "op.execute"), &Mariadb::empty(&server, "alembic"));
+    assert_alembic_installs(
+        &url,
+        &sql,
+        &example(TOOLS_GUIDE, "op.execute"),
+        &Mariadb::empty(&server, "alembic"),
+    );
 }
 
 #[test]
@@ -58,7 +63,7 @@ fn sqlite_guards_install_as_a_migration() {
     assert_dbmate_installs(&url, &sql, &store);
     let file = directory.path().join("alembic.db");
     let url = format!("sqlite:///{}", file.display());
-    assert_alembic_installs(&url, &sql, &example(GUIDE, "op.execute"), &Sqlite::at(&file));
+    assert_alembic_installs(&url, &sql, &example(TOOLS_GUIDE, "op.execute"), &Sqlite::at(&file));
 }
 
 #[test]
@@ -161,7 +166,7 @@ fn assert_dbmate_rolls_back(url: &str, sql: &str, store: &dyn Store, installed_o
 }
 
 fn assert_alembic_installs(url: &str, sql: &str, upgrade: &str, store: &dyn Store) {
-    if run_sqlalchemy_app("migrate", url, &[sql, upgrade, &example(GUIDE, "def include_name")]) {
+    if run_sqlalchemy_app("migrate", url, &[sql, upgrade, &example(TOOLS_GUIDE, "def include_name")]) {
         assert_guards(store);
     }
 }

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 pub(crate) const GUIDE: &str = "docs/guide/fencing.md";
+pub(crate) const TABLES_GUIDE: &str = "docs/guide/protected-tables.md";
+pub(crate) const TOOLS_GUIDE: &str = "docs/guide/fencing-tools.md";
 
 /// The absolute path of a file in the repository.
 pub(crate) fn path(file: &str) -> PathBuf {

@@ -6,7 +6,7 @@ use postgres::{Client, NoTls};
 use private_databases::{PrivatePgbouncer, PrivatePostgres};
 
 use crate::postgresql::{LEVELS, Postgresql};
-use crate::programs::{GUIDE, example, run_sqlalchemy_app, run_with_input, succeeded, text};
+use crate::programs::{GUIDE, TABLES_GUIDE, example, run_sqlalchemy_app, run_with_input, succeeded, text};
 use crate::store::{Connection, template};
 
 const OK: &str = "ok";
@@ -288,7 +288,7 @@ fn protection_survives_maintenance_and_a_restore() {
     ] {
         expect(client, code, &format!("SELECT holdfast_protect({arguments})"));
     }
-    expect(client, OK, &example(GUIDE, "DISABLE TRIGGER"));
+    expect(client, OK, &example(TABLES_GUIDE, "DISABLE TRIGGER"));
     expect(client, OK, "SELECT holdfast_unprotect('stock'); ALTER TABLE stock ALTER sku TYPE varchar(9)");
     expect(client, OK, &example(GUIDE, "holdfast_protect"));
     expect(client, OK, &text("guards/postgresql.sql"));
@@ -311,7 +311,7 @@ fn the_recipe_for_a_manual_change_works_with_deferred_constraints() {
     // Django declares all of its foreign keys like this.
     let deferred = "ALTER TABLE invoices ADD payer int REFERENCES customers DEFERRABLE INITIALLY DEFERRED";
     expect(client, OK, deferred);
-    expect(client, OK, &example(GUIDE, "DISABLE TRIGGER").replace("paid = true", "payer = 1"));
+    expect(client, OK, &example(TABLES_GUIDE, "DISABLE TRIGGER").replace("paid = true", "payer = 1"));
     assert_eq!(client.numbers("SELECT count(*) FROM invoices WHERE payer = 1"), [1]);
     expect(client, UNGUARDED, "UPDATE invoices SET payer = 2");
 }

@@ -8,7 +8,7 @@ use test_support::require_program;
 
 use crate::mariadb::Mariadb;
 use crate::postgresql::Postgresql;
-use crate::programs::{GUIDE, assert_failed, example, succeeded, text};
+use crate::programs::{GUIDE, TOOLS_GUIDE, assert_failed, example, succeeded, text};
 use crate::sqlite::Sqlite;
 use crate::store::{Store, Value, assert_stale};
 
@@ -126,7 +126,7 @@ fn mariadb_guards_outlive_their_installer_with_the_callers_privileges() {
     succeeded(run("writer", calls));
     store.script("DROP USER installer@localhost");
     assert_failed(&run("writer", calls), "ERROR 1449");
-    store.script(&example(GUIDE, "SQL SECURITY INVOKER"));
+    store.script(&example(TOOLS_GUIDE, "SQL SECURITY INVOKER"));
     store.script("GRANT SELECT, INSERT, UPDATE ON holdfast_fences TO writer@localhost");
     succeeded(run("writer", calls));
 }
