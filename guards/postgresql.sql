@@ -31,12 +31,12 @@ LANGUAGE plpgsql AS $$
 DECLARE
     newest bigint;
     digest text COLLATE "C";
-    setting text;
+    setting text COLLATE "C";
 BEGIN
     INSERT INTO holdfast_fences AS known (lock_name, fence) VALUES (guarded_lock, claimed)
     ON CONFLICT (lock_name) DO UPDATE SET fence = excluded.fence WHERE known.fence <= excluded.fence;
     IF NOT FOUND THEN
-        SELECT known.fence INTO newest FROM holdfast_fences AS known WHERE known.lock_name = guarded_lock;
+        SELECT known.fence INTO newest FROM holdfast_fences AS known WHERE known.lock_name = guarded_lock COLLATE "C";
         RAISE EXCEPTION 'stale fence: % is lower than %, the highest fence seen for this lock', claimed, newest
             USING ERRCODE = 'STALE';
     END IF;

@@ -188,6 +188,30 @@ fn lock_names_do_not_depend_on_quoting_or_on_session_settings() {
 }
 
 #[test]
+fn lock_names_do_not_depend_on_the_collation_of_their_column() {
+    let Some(mut server) = PrivatePostgres::start() else { return };
+    let (url, mut client) = shop(&server);
+    expect(
+        &mut client,
+        OK,
+        "CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+         CREATE TABLE jobs (name text COLLATE any_case);
+         INSERT INTO jobs VALUES ('a');
+         SELECT holdfast_protect('jobs', '', 'name')",
+    );
+    let check = |client: &mut Client| {
+        let write = "SELECT holdfast_guard(name, 7) FROM jobs; UPDATE jobs SET name = name";
+        expect(client, OK, write);
+        expect(client, "STALE", "SELECT holdfast_guard(name, 6) FROM jobs");
+        expect(client, UNGUARDED, &format!("{write}; INSERT INTO jobs VALUES ('A')"));
+    };
+    check(&mut client);
+    expect(&mut client, OK, "VACUUM FREEZE");
+    server.restart_at_transaction((1 << 32) + 100_000);
+    check(&mut Postgresql::at(&url).open());
+}
+
+#[test]
 fn partitions_and_inheritance_children_are_protected() {
     let Some(server) = PrivatePostgres::start() else { return };
     let (_, client) = &mut shop(&server);
