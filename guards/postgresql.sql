@@ -155,6 +155,7 @@ DECLARE
     event text;
     row_versions text[];
     condition text;
+    creation text := 'CREATE OR REPLACE';
 BEGIN
     IF current_setting('server_version_num')::int < 130000 THEN
         RAISE EXCEPTION 'holdfast_protect needs PostgreSQL 13 or later' USING ERRCODE = 'feature_not_supported';
@@ -169,7 +170,20 @@ BEGIN
             USING ERRCODE = 'undefined_column', HINT = 'Pass the exact name of the column, without double quotes.';
     END IF;
 
-    PERFORM holdfast_unprotect(protected_table);
+    -- Dropping a trigger blocks readers, so replace the triggers in place. That needs PostgreSQL 14. It would also overwrite
+    -- an unrelated trigger of the same name, miss a renamed one, and skip the check that the caller owns the table.
+    IF current_setting('server_version_num')::int < 140000 OR EXISTS (
+        SELECT FROM holdfast_table_tree(protected_table) AS relation
+        JOIN pg_class ON pg_class.oid = relation
+        JOIN pg_trigger ON tgrelid = relation
+        JOIN pg_proc ON pg_proc.oid = tgfoid
+        WHERE (proname = 'holdfast_reject_write') <> (tgname ~ '^holdfast_(insert|update|delete|truncate)$')
+            OR NOT pg_has_role(relowner, 'USAGE')
+    ) THEN
+        PERFORM holdfast_unprotect(protected_table);
+        creation := 'CREATE';
+    END IF;
+
     FOR member IN SELECT holdfast_table_tree(protected_table) LOOP
         FOREACH event IN ARRAY ARRAY['insert', 'update', 'delete', 'truncate'] LOOP
             -- PostgreSQL itself copies row triggers to partitions, including future ones.
@@ -187,8 +201,8 @@ BEGIN
             END IF;
             -- An AFTER trigger sees the row as it is stored, whatever the table's BEFORE triggers have changed.
             EXECUTE format(
-                'CREATE TRIGGER %I %s %s ON %s FOR EACH %s WHEN (NOT (%s)) EXECUTE FUNCTION holdfast_reject_write()',
-                'holdfast_' || event, CASE event WHEN 'truncate' THEN 'BEFORE' ELSE 'AFTER' END, event, member,
+                '%s TRIGGER %I %s %s ON %s FOR EACH %s WHEN (NOT (%s)) EXECUTE FUNCTION holdfast_reject_write()',
+                creation, 'holdfast_' || event, CASE event WHEN 'truncate' THEN 'BEFORE' ELSE 'AFTER' END, event, member,
                 CASE event WHEN 'truncate' THEN 'STATEMENT' ELSE 'ROW' END, condition
             );
         END LOOP;

@@ -11,6 +11,7 @@ mod postgresql;
 mod programs;
 mod promises;
 mod protected_tables;
+mod protecting_again;
 mod races;
 mod recipes;
 mod sqlite;

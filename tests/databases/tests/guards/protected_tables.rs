@@ -9,13 +9,14 @@ use crate::postgresql::{LEVELS, Postgresql};
 use crate::programs::{GUIDE, TABLES_GUIDE, example, run_sqlalchemy_app, run_with_input, succeeded, text};
 use crate::store::{Connection, template};
 
-const OK: &str = "ok";
-const UNGUARDED: &str = "GUARD";
-const GUARD: &str = "SELECT holdfast_guard('nightly-invoices', 7)";
-const INSERT: &str = "INSERT INTO invoices VALUES (1) ON CONFLICT (customer) DO UPDATE SET paid = true";
+pub(crate) const OK: &str = "ok";
+pub(crate) const UNGUARDED: &str = "GUARD";
+pub(crate) const GUARD: &str = "SELECT holdfast_guard('nightly-invoices', 7)";
+pub(crate) const INSERT: &str =
+    "INSERT INTO invoices VALUES (1) ON CONFLICT (customer) DO UPDATE SET paid = true";
 
 /// Creates a database with the two tables that the guide protects.
-fn shop(server: &PrivatePostgres) -> (String, Client) {
+pub(crate) fn shop(server: &PrivatePostgres) -> (String, Client) {
     let url = server.new_database("shop");
     let mut client = Postgresql::at(&url).open();
     let tables = "
@@ -33,7 +34,7 @@ fn shop(server: &PrivatePostgres) -> (String, Client) {
 
 /// Sends statements in one message, which outside a transaction makes them one. Checks their SQLSTATE, or `OK`.
 #[track_caller]
-fn expect(client: &mut Client, expected: &str, sql: &str) {
+pub(crate) fn expect(client: &mut Client, expected: &str, sql: &str) {
     let result = client.batch_execute(sql);
     let code = result.as_ref().map_or_else(|error| error.code().unwrap().code(), |()| OK);
     assert_eq!(code, expected, "{sql}: {result:?}");
@@ -41,7 +42,7 @@ fn expect(client: &mut Client, expected: &str, sql: &str) {
 
 /// Like `expect`, in a transaction that first guards these locks and is rolled back afterwards.
 #[track_caller]
-fn expect_under(client: &mut Client, locks: &[&str], expected: &str, sql: &str) {
+pub(crate) fn expect_under(client: &mut Client, locks: &[&str], expected: &str, sql: &str) {
     expect(client, OK, "BEGIN");
     for lock in locks {
         client.execute("SELECT holdfast_guard($1, 7)", &[lock]).unwrap();
@@ -52,7 +53,7 @@ fn expect_under(client: &mut Client, locks: &[&str], expected: &str, sql: &str) 
 
 /// Asserts that a write needs each of these locks, and no other.
 #[track_caller]
-fn assert_needs(client: &mut Client, locks: &[&str], sql: &str) {
+pub(crate) fn assert_needs(client: &mut Client, locks: &[&str], sql: &str) {
     for missing in locks {
         let others: Vec<_> = locks.iter().copied().filter(|lock| lock != missing).chain(["other"]).collect();
         expect_under(client, &others, UNGUARDED, sql);
