@@ -63,6 +63,9 @@ AS $$
 DECLARE
     required_lock text := lock_prefix || lock_suffix::text;
     own_xid bigint := pg_current_xact_id()::text::bigint;
+    -- The table's last successful check is cached in a setting, which the triggers of holdfast_protect also read.
+    cache_name text COLLATE "C" := 'holdfast.checked_' || (written_table::bigint % 256)::text;
+    cache_value text COLLATE "C" := own_xid::text || '/' || required_lock || '/' || written_table::oid::text;
     distance bigint;
     is_guarded boolean;
     digest text COLLATE "C";
@@ -70,6 +73,10 @@ BEGIN
     IF required_lock IS NULL THEN
         RAISE EXCEPTION 'unguarded write to %: the row has no lock, because its lock column is NULL', written_table
             USING ERRCODE = 'GUARD', HINT = 'Set the column, and call holdfast_guard for the lock of that value.';
+    END IF;
+
+    IF current_setting(cache_name, true) = cache_value THEN
+        RETURN true;
     END IF;
 
     -- A guard that passes always writes the lock's row. The row's xmin has only the low 32 bits of the writer's
@@ -94,6 +101,8 @@ BEGIN
     END IF;
 
     IF is_guarded THEN
+        -- The setting is written after the guard, so any rollback that undoes the guard also undoes the setting.
+        cache_value := set_config(cache_name, cache_value, true); -- An assignment is faster than PERFORM.
         RETURN true;
     END IF;
     RAISE EXCEPTION 'unguarded write to %: call %.holdfast_guard(%, fence) first, in the same transaction',
@@ -185,13 +194,20 @@ BEGIN
     END IF;
 
     FOR member IN SELECT holdfast_table_tree(protected_table) LOOP
+        -- A cached check may have been for another schema's guard.
+        PERFORM set_config('holdfast.checked_' || (member::bigint % 256)::text, '', true);
         FOREACH event IN ARRAY ARRAY['insert', 'update', 'delete', 'truncate'] LOOP
             -- PostgreSQL itself copies row triggers to partitions, including future ones.
             CONTINUE WHEN event <> 'truncate' AND member <> protected_table
                 AND (SELECT relispartition FROM pg_class WHERE oid = member);
 
             IF lock_column IS NULL THEN
-                condition := format('holdfast_require_guard(%L, %L, text %L)', member, lock_name, '');
+                -- Calling the function costs more than writing a row, so look in its cache first.
+                condition := format($condition$
+                    CASE WHEN current_setting('holdfast.checked_' || (%1$L::regclass::bigint %% 256)::text, true)
+                        = txid_current()::text || (%3$L || %1$L::regclass::oid::text)
+                    THEN true ELSE holdfast_require_guard(%1$L, %2$L, text '') END
+                $condition$, member, lock_name, '/' || lock_name || '/');
             ELSIF event = 'truncate' THEN
                 condition := 'false';
             ELSE

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "the test runner shows what a failed test said")]
 
+mod cached_checks;
 mod in_the_row;
 mod installation;
 mod mariadb;
