@@ -3,6 +3,7 @@
 use private_databases::PrivatePostgres;
 
 use crate::postgresql::Postgresql;
+use crate::programs::{TABLES_GUIDE, example};
 use crate::protected_tables::{INSERT, OK, assert_needs, expect, shop};
 
 #[test]
@@ -51,4 +52,34 @@ fn protecting_a_table_again_replaces_only_our_triggers_and_only_for_the_owner() 
         "CREATE TRIGGER holdfast_update BEFORE UPDATE ON customers FOR EACH ROW EXECUTE FUNCTION holdfast_guard_row();
          SELECT holdfast_protect('customers', 'job')",
     );
+}
+
+#[test]
+fn the_guides_query_lists_only_fully_protected_tables() {
+    let Some(server) = PrivatePostgres::start() else { return };
+    let (_, client) = &mut shop(&server);
+    let query = example(TABLES_GUIDE, "pg_trigger");
+    for (change, expected) in [
+        ("ALTER TABLE stock ENABLE ALWAYS TRIGGER holdfast_update", "invoices stock"),
+        ("ALTER TABLE stock ENABLE REPLICA TRIGGER holdfast_update", "invoices"),
+        ("ALTER TABLE stock DISABLE TRIGGER holdfast_delete", "invoices"),
+        ("ALTER TABLE stock DROP sku CASCADE", "invoices"),
+        ("ALTER TABLE stock DROP sku CASCADE; SELECT holdfast_protect('stock', 'job')", "invoices stock"),
+        (
+            "CREATE TABLE fresh (LIKE stock INCLUDING ALL); DROP TABLE stock; ALTER TABLE fresh RENAME TO stock",
+            "invoices",
+        ),
+        (
+            "CREATE TABLE parts (id int) PARTITION BY LIST (id);
+             CREATE TABLE early PARTITION OF parts FOR VALUES IN (1);
+             SELECT holdfast_protect('parts', 'job');
+             CREATE TABLE late PARTITION OF parts DEFAULT",
+            "early invoices parts stock",
+        ),
+    ] {
+        expect(client, OK, &format!("BEGIN; {change}"));
+        let tables: Vec<String> = client.query(&query, &[]).unwrap().iter().map(|row| row.get(0)).collect();
+        assert_eq!(tables.join(" "), expected, "{change}");
+        expect(client, OK, "ROLLBACK");
+    }
 }
