@@ -163,6 +163,8 @@ async fn a_node_that_cannot_start_prints_the_quoted_errors() {
     user.gets("the data directory belongs to node", &format!("{serve} --node-id 2"));
     user.run("echo 'nodeid = 1' >holdfast.toml");
     user.gets("unknown field", &format!("{serve} --config holdfast.toml"));
+    user.run("echo 'election_timeout = 500ms' >holdfast.toml");
+    user.gets("TOML parse error", &format!("{serve} --config holdfast.toml"));
     std::fs::remove_file(node.data_dir().join("identity.hf")).unwrap();
     user.gets("identity.hf is missing", &format!("{serve} --node-id 1"));
 }
