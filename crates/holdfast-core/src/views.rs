@@ -12,6 +12,7 @@ pub(crate) mod locks;
 pub(crate) mod options;
 pub(crate) mod progress;
 pub(crate) mod redis_waiters;
+pub(crate) mod runs;
 pub(crate) mod scan;
 pub(crate) mod sessions;
 pub(crate) mod timeline;

@@ -549,3 +549,26 @@ fn owned_prefixes_match_their_fixtures_and_keep_their_meaning() {
         assert_eq!((owned, table.last_fence()), ([true, false, false], 700));
     }
 }
+
+/// Covers version 7: clears the completed run of the first history, first with the wrong fence.
+fn history_7() -> Batch {
+    let clear = |fence| Op::ClearRun { lock: LockName::new("once").unwrap(), fence: Fence(fence) };
+    let raise = Op::RaiseVersion { to: ClusterVersion::SEVENTH };
+    Batch { now: ClusterTime(5_300), ops: vec![raise, clear(22), clear(23)] }
+}
+
+#[test]
+fn a_cleared_run_matches_its_fixtures_and_stays_cleared() {
+    let log = include_bytes!("fixtures/format-7.log");
+    let snapshot = include_bytes!("fixtures/format-7.snapshot");
+    let mut replayed = restored();
+    let outcomes = postcard::to_stdvec(&replayed.apply(&history_7()).outcomes).unwrap();
+    assert_eq!(read(log), [history_7()]);
+    assert_eq!(outcomes, include_bytes!("fixtures/format-7.outcomes"));
+    let mut reader = SnapshotReader::default();
+    reader.push(snapshot).unwrap();
+    for table in [replayed, reader.finish().unwrap()] {
+        assert_eq!(snapshot_of(&table), snapshot);
+        assert_eq!(table.already_done(&LockName::new("once").unwrap()), None);
+    }
+}

@@ -201,6 +201,7 @@ impl Model {
                 self.acquire(&new.acquire, new.share, new.session.map(|session| session.id), new.options)
             }
             Op::ReleaseDone { key, .. } => self.release(key, true),
+            Op::ClearRun { lock, fence } => Ok(self.clear_run(lock, *fence)),
             Op::Unclaim { lock, fence } => self.unclaim(lock, *fence),
             Op::NodeHeartbeat { node, boot } => {
                 self.node_heartbeat(*node, *boot);

@@ -295,6 +295,7 @@ impl World {
                     ClusterVersion::THIRD,
                     ClusterVersion::FOURTH,
                     ClusterVersion::FIFTH,
+                    ClusterVersion::SIXTH,
                 ];
                 let newest = released[(at / MS) as usize % released.len()];
                 VersionRange { newest, ..VersionRange::SUPPORTED }

@@ -251,6 +251,7 @@ fn show_op(op: &Op) -> String {
         | Op::ChangeUpstream(_)
         | Op::NoteTraffic(_)
         | Op::NoteReach(_)
+        | Op::ClearRun { .. }
         | Op::Unreserve(_)
         | Op::AcquireWithOptions(_)
         | Op::ReleaseDone { .. }

@@ -237,6 +237,13 @@ pub enum Op {
     NoteTraffic(Box<Traffic>),
     /// Records the databases and channels that forwarded commands wrote to.
     NoteReach(Box<Reach>),
+    /// Forget a completed run on behalf of an operator, so that the job can run again before its period ends.
+    ClearRun {
+        /// The lock.
+        lock: LockName,
+        /// The fence of the run, which keeps a retry from clearing a newer run.
+        fence: Fence,
+    },
 }
 
 /// The refusals that a node has answered from its own state since its last report.
@@ -367,6 +374,7 @@ impl Op {
             }
             Self::ChangeUpstream(change) => change.transition.since(),
             Self::NoteReach(_) => ClusterVersion::FIFTH,
+            Self::ClearRun { .. } => ClusterVersion::CLEAR_RUN,
         }
     }
 

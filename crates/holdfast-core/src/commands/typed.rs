@@ -168,6 +168,14 @@ command! {
 }
 
 command! {
+    /// Clears the completed run with this fence. Fails with [`Rejection::NotHolder`] if the lock has no such run.
+    ClearRun { lock: LockName, fence: Fence } -> ();
+    op: Op::ClearRun { lock, fence };
+    reply: CommandOutput::Done | CommandOutput::Left { .. } => ();
+    const IF_DUPLICATE: Option<Rejection> = Some(Rejection::NotHolder);
+}
+
+command! {
     /// Opens a session, or renews the one that this key has opened.
     OpenSession { key: SessionKey, owner: Owner, ttl: Ttl, caller: Option<Caller> } -> SessionGrant;
     op: Op::OpenSession { key, owner, ttl };

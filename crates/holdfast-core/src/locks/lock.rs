@@ -171,7 +171,11 @@ impl Lock {
         self.extras.cooldown.as_ref()?.done.as_ref()
     }
 
+    /// Changes the cooldown, and drops it if it has become empty.
     pub(crate) fn change_cooldown(&mut self, change: impl FnOnce(&mut Cooldown)) {
-        self.extras.change(|extras| change(extras.cooldown.get_or_insert_default()));
+        self.extras.change(|extras| {
+            change(extras.cooldown.get_or_insert_default());
+            extras.cooldown.take_if(|cooldown| **cooldown == Cooldown::default());
+        });
     }
 }

@@ -101,6 +101,7 @@ impl LockTable {
             Op::ReleaseMany { key, named } => self.release_many(key, named.as_ref()),
             Op::ForceRelease { lock, fence, by } => self.force_release(lock, *fence, by),
             Op::ForceLeave { lock, owner, by } => self.force_leave(lock, owner, by),
+            Op::ClearRun { lock, fence } => Ok(self.clear_run(lock, *fence)),
             Op::RecordWallClock { unix_ms } => {
                 self.cluster.wall_clock.record(self.now, *unix_ms);
                 Ok(CommandOutput::Done)

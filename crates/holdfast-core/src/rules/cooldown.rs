@@ -2,7 +2,7 @@
 
 use triomphe::Arc;
 
-use crate::commands::outcome::Rejection;
+use crate::commands::outcome::{CommandOutput, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::cooldown::{Cooldown, Done};
 use crate::locks::hold::Hold;
@@ -52,6 +52,19 @@ impl LockTable {
             let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
             self.end_wait(name, waiter.expect("the waiter is queued"), Cause::AlreadyDone);
         }
+    }
+
+    /// Ends the period of the completed run with this fence. The lock's holds and its delay are not affected.
+    ///
+    /// A cleared run leaves no record, so that its memory is freed. A missing run may therefore have been cleared by an
+    /// earlier try of this command, and is reported as a [duplicate](CommandOutput::is_duplicate).
+    pub(crate) fn clear_run(&mut self, name: &LockName, fence: Fence) -> CommandOutput {
+        let done = self.locks.get(name).and_then(|lock| lock.done()).filter(|done| done.fence == fence);
+        let Some(done) = done else { return CommandOutput::Left { count: 0 } };
+        self.indexes.cooldown.periods.remove(&(done.until, name.clone()));
+        self.lock_entry(name).change_cooldown(|cooldown| cooldown.done = None);
+        self.grant_next(name);
+        CommandOutput::Done
     }
 
     /// Rejects an attempt with a period while a completed run's period lasts.

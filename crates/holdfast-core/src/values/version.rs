@@ -27,6 +27,14 @@ impl ClusterVersion {
     pub const FIFTH: Self = Self(5);
     /// Grants locks in the same order on every replica after a multi-lock waiter has retried at another node.
     pub const SIXTH: Self = Self(6);
+    /// Adds the command that clears a completed run.
+    pub const SEVENTH: Self = Self(7);
+}
+
+/// The version that introduced each feature. Use these names to check whether a cluster has the feature.
+impl ClusterVersion {
+    /// An operator can clear a completed run.
+    pub const CLEAR_RUN: Self = Self::SEVENTH;
 }
 
 impl Default for ClusterVersion {
@@ -52,7 +60,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// The versions that this binary supports.
-    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SIXTH };
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SEVENTH };
 
     /// Whether the range includes this version.
     pub fn contains(self, version: ClusterVersion) -> bool {

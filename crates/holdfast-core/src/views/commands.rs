@@ -58,6 +58,7 @@ impl LockTable {
             | Op::Proclaim { lock, .. }
             | Op::HandOver { lock, .. }
             | Op::ForceRelease { lock, .. }
+            | Op::ClearRun { lock, .. }
             | Op::ForceLeave { lock, .. } => single = Some(lock),
             Op::AcquireMany(attempt) => many.extend(attempt.items.iter().map(|item| &item.place)),
             Op::RenewMany { key, named, .. } | Op::ReleaseMany { key, named } => match named {

@@ -91,19 +91,6 @@ impl LockView {
     }
 }
 
-/// The public view of a completed run.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct DoneView {
-    /// The owner that completed the run.
-    pub owner: Owner,
-    /// The fence of its hold.
-    pub fence: Fence,
-    /// The time until the period ends, in milliseconds.
-    pub next_in_ms: u64,
-    /// How long ago it was completed, in milliseconds.
-    pub done_ms_ago: u64,
-}
-
 impl LockTable {
     /// One lock; a name that was never used is free.
     ///
@@ -137,14 +124,8 @@ impl LockTable {
 
     /// The names of the first `len` HTTP locks and the first `len` Redis locks.
     fn names_in_use(&self, prefix: &str, after: Option<&str>, len: usize) -> BTreeSet<LockName> {
-        let from = match after {
-            Some(name) if name >= prefix => Bound::Excluded(name),
-            _ => Bound::Included(prefix),
-        };
         let locks = self
-            .locks
-            .range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded))
-            .take_while(|(name, _)| name.as_str().starts_with(prefix))
+            .locks_with_prefix(prefix, after)
             .filter(|(_, lock)| !lock.is_unused() || lock.is_delayed())
             .map(|(name, _)| name.clone());
         let mut last = after;
@@ -155,6 +136,22 @@ impl LockTable {
             .filter(|redis_lock| last.replace(redis_lock.name) != Some(redis_lock.name))
             .map(|redis_lock| redis_lock.lock());
         locks.take(len).chain(redis_locks.take(len)).collect()
+    }
+
+    /// The lock records whose names begin with `prefix` and come after `after`, in order.
+    pub(super) fn locks_with_prefix<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: Option<&'a str>,
+    ) -> impl Iterator<Item = (&'a LockName, &'a Lock)> {
+        let from = match after {
+            Some(name) if name >= prefix => Bound::Excluded(name),
+            _ => Bound::Included(prefix),
+        };
+        self.locks
+            .range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded))
+            .take_while(move |(name, _)| name.as_str().starts_with(prefix))
+            .map(|(name, lock)| (name, &**lock))
     }
 
     /// The fence of the exclusive holder, if there is one.
@@ -246,18 +243,5 @@ impl LockTable {
             seq: self.counters.seq,
             delay_ms,
         }
-    }
-
-    /// The completed run of a lock, while its period lasts; `now` as for [`LockTable::view`].
-    pub fn done_run(&self, name: &LockName, now: ClusterTime) -> Option<DoneView> {
-        let now = now.max(self.now);
-        let done =
-            self.locks.get(name)?.extras.cooldown.as_ref()?.done.as_ref().filter(|done| done.until > now)?;
-        Some(DoneView {
-            owner: done.owner.clone(),
-            fence: done.fence,
-            next_in_ms: done.until.since(now),
-            done_ms_ago: now.since(done.at),
-        })
     }
 }

@@ -232,7 +232,7 @@ fn check_empty(directory: &Path) -> Result<(), RestoreError> {
 }
 
 /// Returns the backup's header, its length in bytes, and its table.
-fn read(mut source: impl io::Read) -> Result<(BackupHeader, u64, LockTable), BadBackup> {
+pub(super) fn read(mut source: impl io::Read) -> Result<(BackupHeader, u64, LockTable), BadBackup> {
     let mut reader = SnapshotReader::default();
     let summary = format::read(&mut source, |chunk| reader.push(chunk).map_err(|error| error.to_string()))?;
     let finished = reader.finish().map_err(|error| error.to_string());

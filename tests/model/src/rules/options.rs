@@ -13,10 +13,10 @@ pub(crate) struct Delay {
 /// A run that was completed.
 pub(crate) struct Done {
     lock: LockName,
-    owner: Owner,
-    fence: u64,
-    at: u64,
-    until: u64,
+    pub(crate) owner: Owner,
+    pub(crate) fence: u64,
+    pub(crate) at: u64,
+    pub(crate) until: u64,
 }
 
 impl Done {
@@ -131,6 +131,14 @@ impl Model {
         for (_, key) in obsolete {
             self.finish(self.find_live(&key).unwrap(), Cause::AlreadyDone);
         }
+    }
+
+    pub(crate) fn clear_run(&mut self, lock: &LockName, fence: Fence) -> CommandOutput {
+        if self.done_of(lock).is_none_or(|done| done.fence != fence.0) {
+            return CommandOutput::Left { count: 0 };
+        }
+        self.done.retain(|done| done.lock != *lock);
+        CommandOutput::Done
     }
 
     /// Whether the run of a requeued attempt was completed in the meantime.

@@ -140,6 +140,11 @@ pub(crate) enum Action {
         who: Target,
         reason: usize,
     },
+    /// `back` is subtracted from the fence of the lock's completed run.
+    ClearRun {
+        lock: usize,
+        back: u64,
+    },
     RecordWallClock {
         unix_ms: u64,
     },
@@ -381,6 +386,11 @@ impl Action {
                 owner: Owner::new(owner(who.person)).unwrap(),
                 by: intervention(*reason),
             },
+            Self::ClearRun { .. } if model.version.0 < 7 => Op::RaiseVersion { to: ClusterVersion::SEVENTH },
+            Self::ClearRun { lock, back } => {
+                let fence = model.done_of(&lock_name(*lock)).map_or(model.fence, |done| done.fence);
+                Op::ClearRun { lock: lock_name(*lock), fence: Fence(fence.saturating_sub(*back)) }
+            }
             Self::SetAccess { .. } if model.version.0 < 2 => Op::RaiseVersion { to: ClusterVersion::SECOND },
             Self::SetAccess { replaces, text } => {
                 Op::SetAccess { replaces: *replaces, text: AccessText::new(VALUES[*text]).unwrap() }

@@ -4,8 +4,8 @@ use std::fmt::Debug;
 
 use holdfast_core::keys::Key;
 use holdfast_core::{
-    AttemptState, ClusterTime, EventKind, HolderView, LockName, LockTable, LockView, Lookup, SessionDetail,
-    SessionView, Share, Slots, WaiterView,
+    AttemptState, ClusterTime, DoneView, EventKind, HolderView, LockName, LockTable, LockView, Lookup,
+    SessionDetail, SessionView, Share, Slots, WaiterView,
 };
 use proptest::test_runner::TestCaseError;
 
@@ -65,6 +65,8 @@ fn same_state(at: &str, table: &LockTable, model: &Model) -> Result<(), TestCase
             same(at, "view", &table.view(&expected.name, ClusterTime(now)), expected)?;
         }
         same_sessions(at, table, model, now)?;
+        let runs = table.completed_runs("", None, 100, ClusterTime(now)).runs;
+        same(at, "completed runs", &runs, &completed_runs(model, now.max(model.now)))?;
         let listed = table.list("", None, 100, ClusterTime(now)).locks;
         let is_listed =
             |view: &LockView| !view.holders.is_empty() || view.queue_length > 0 || view.delay_ms.is_some();
@@ -92,6 +94,15 @@ fn same_sessions(at: &str, table: &LockTable, model: &Model, now: u64) -> Result
         views.push(view);
     }
     same(at, "sessions", &table.list_sessions(None, 100, ClusterTime(now)).sessions, &views)
+}
+
+fn completed_runs(model: &Model, now: u64) -> Vec<(LockName, DoneView)> {
+    let run_of = |name: LockName| {
+        let done = model.done_of(&name).filter(|done| done.until > now)?;
+        let (owner, fence) = (done.owner.clone(), holdfast_core::Fence(done.fence));
+        Some((name, DoneView { owner, fence, next_in_ms: done.until - now, done_ms_ago: now - done.at }))
+    };
+    (0..LOCKS.len()).map(lock_name).filter_map(run_of).collect()
 }
 
 fn attempt_state(model: &Model, key: &holdfast_core::AttemptKey) -> AttemptState {

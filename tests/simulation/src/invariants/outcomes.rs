@@ -175,6 +175,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::ChangeUpstream(_)
         | Op::NoteTraffic(_)
         | Op::NoteReach(_)
+        | Op::ClearRun { .. }
         | Op::Unreserve(_)
         | Op::RaiseVersion { .. } => Vec::new(),
     }

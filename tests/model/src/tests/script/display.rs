@@ -104,6 +104,9 @@ impl fmt::Display for Action {
                 write!(f, "end the hold of the {back}-last grant on {}", LOCKS[*lock])
             }
             Self::ForceLeave { who, reason } => write!(f, "{} made to leave, reason {reason}", subject(who)),
+            Self::ClearRun { lock, back } => {
+                write!(f, "clear the run of {}, {back} fences back", LOCKS[*lock])
+            }
             Self::SetAccess { replaces, text } => {
                 write!(f, "access policy {text} replaces revision {replaces}")
             }

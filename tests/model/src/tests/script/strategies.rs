@@ -1,6 +1,6 @@
 //! Generates random scripts.
 
-use holdfast_core::{Caller, CallerName, Origin, Quota};
+use holdfast_core::{Caller, CallerName, Origin, Quota, VersionRange};
 use proptest::prelude::*;
 
 use super::transactions::transactions;
@@ -65,6 +65,7 @@ fn actions() -> impl Strategy<Value = Action> {
         3 => (many_targets(), any::<bool>()).prop_map(|(targets, named)| Action::ReleaseMany { targets, named }),
         2 => (0..LOCKS.len(), forced_back).prop_map(|(lock, back)| Action::ForceRelease { lock, back }),
         2 => (targets(), 0..2_usize).prop_map(|(who, reason)| Action::ForceLeave { who, reason }),
+        2 => (0..LOCKS.len(), prop_oneof![Just(0), 0..3_u64]).prop_map(|(lock, back)| Action::ClearRun { lock, back }),
         10 => transactions().prop_map(Action::Transact),
         1 => (0..PEOPLE.len()).prop_map(|person| Action::Unreserve { person }),
         1 => (session_use(), proptest::option::of(0..3_u64))
@@ -75,7 +76,7 @@ fn actions() -> impl Strategy<Value = Action> {
             .prop_map(|(foreign, age, fences_above)| Action::SetPrefixes { foreign, age, fences_above }),
         6 => (0..1_000_usize, transactions()).prop_map(|(choice, import)| Action::Migrate { choice, import }),
         3 => (0..4_000_u64).prop_map(|unix_ms| Action::SetEpoch { unix_ms }),
-        2 => prop_oneof![Just(3), 0..7_u16].prop_map(|to| Action::RaiseVersion { to }),
+        2 => prop_oneof![Just(3), 0..=VersionRange::SUPPORTED.newest.0].prop_map(|to| Action::RaiseVersion { to }),
     ]
 }
 
