@@ -360,20 +360,20 @@ impl Op {
             | Self::ReleaseDone { .. }
             | Self::RaiseVersion { .. }
             | Self::AdvanceFences { .. } => ClusterVersion::FIRST,
-            Self::SetAccess { .. } => ClusterVersion::SECOND,
-            Self::AsCaller { op, .. } => op.since().max(ClusterVersion::SECOND),
+            Self::SetAccess { .. } => ClusterVersion::ACCESS_CONTROL,
+            Self::AsCaller { op, .. } => op.since().max(ClusterVersion::ACCESS_CONTROL),
             Self::Transact(transaction) => {
-                transaction.proposal.effects().map(Effect::since).fold(ClusterVersion::THIRD, Ord::max)
+                transaction.proposal.effects().map(Effect::since).fold(ClusterVersion::KEY_SPACE, Ord::max)
             }
-            Self::Unreserve(_)
-            | Self::ForceEndSession { .. }
-            | Self::CountRefusals(_)
-            | Self::SetPrefixes { .. } => ClusterVersion::THIRD,
-            Self::TransactWithQuota { .. } | Self::SetEpoch { .. } | Self::NoteTraffic(_) => {
-                ClusterVersion::FOURTH
-            }
+            Self::Unreserve(_) => ClusterVersion::KEY_SPACE,
+            Self::ForceEndSession { .. } => ClusterVersion::FORCE_END_SESSION,
+            Self::CountRefusals(_) => ClusterVersion::REPLICATED_ACTIVITY,
+            Self::SetPrefixes { .. } => ClusterVersion::OWNED_PREFIXES,
+            Self::TransactWithQuota { .. } => ClusterVersion::KEY_QUOTAS,
+            Self::SetEpoch { .. } => ClusterVersion::QUORUM_TIME,
+            Self::NoteTraffic(_) => ClusterVersion::REDIS_MIGRATION,
             Self::ChangeUpstream(change) => change.transition.since(),
-            Self::NoteReach(_) => ClusterVersion::FIFTH,
+            Self::NoteReach(_) => ClusterVersion::MIGRATION_RECORDS,
             Self::ClearRun { .. } => ClusterVersion::CLEAR_RUN,
         }
     }

@@ -351,9 +351,11 @@ impl LockTable {
             hold_limits: self.callers.hold_limits.clone(),
             keys: self.keys.entries.clone(),
             key_state: self.keys.state.clone(),
-            activity: (self.cluster.version >= ClusterVersion::THIRD && self.activity != Activity::default())
-                .then(|| Box::new(self.activity.clone())),
-            access: (self.cluster.version >= ClusterVersion::SECOND).then(|| self.cluster.access.clone()),
+            activity: (self.cluster.version >= ClusterVersion::REPLICATED_ACTIVITY
+                && self.activity != Activity::default())
+            .then(|| Box::new(self.activity.clone())),
+            access: (self.cluster.version >= ClusterVersion::ACCESS_CONTROL)
+                .then(|| self.cluster.access.clone()),
             prefixes: self.cluster.prefixes.clone(),
             upstream: self.cluster.upstream.clone(),
             originals: self.cluster.originals.clone(),

@@ -89,7 +89,7 @@ impl LockTable {
 
     /// Whether the token of an ended attempt may acquire again. It may if its client never learnt of the grant.
     pub(crate) fn allows_restart(&self, tombstone: &Tombstone) -> bool {
-        tombstone.cause == Cause::Abandoned && self.cluster.version >= ClusterVersion::SECOND
+        tombstone.cause == Cause::Abandoned && self.cluster.version >= ClusterVersion::RESTART_AFTER_ABANDON
     }
 
     /// Returns the same grant and renews its lease.

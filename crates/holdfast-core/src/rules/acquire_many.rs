@@ -178,7 +178,7 @@ impl LockTable {
                 self.indexes.timers.set(until, ticket, &place.lock);
             }
             // The retry may have made the waiter present, and a replica that restores a snapshot would index it so.
-            if self.cluster.version >= ClusterVersion::SIXTH {
+            if self.cluster.version >= ClusterVersion::CONSISTENT_GRANT_ORDER {
                 self.reindex(&place.lock);
             }
         }

@@ -29,7 +29,7 @@ impl LockTable {
     ///
     /// Time advances before the commands run, so no command can use a lease that has expired by `batch.now`.
     pub fn apply(&mut self, batch: &Batch) -> Applied {
-        let is_bounded = self.cluster.version >= ClusterVersion::FOURTH;
+        let is_bounded = self.cluster.version >= ClusterVersion::BOUNDED_EXPIRY;
         self.apply_with_bound(batch, if is_bounded { EXPIRIES_PER_ENTRY } else { u64::MAX })
     }
 
@@ -131,16 +131,20 @@ impl LockTable {
     }
 
     fn raise_version(&mut self, to: ClusterVersion) {
-        if self.cluster.version < ClusterVersion::THIRD && to >= ClusterVersion::THIRD {
+        let from = self.cluster.version;
+        let enables = |feature: ClusterVersion| from < feature && feature <= to;
+        if enables(ClusterVersion::SLOTS) {
             self.assign_slots_to_existing_holds();
+        }
+        if enables(ClusterVersion::REPLICATED_ACTIVITY) {
             // Before version 3, each node counted locally since its last snapshot, so the replicas may disagree.
             self.activity = Activity::after(self.counters.seq, self.now);
         }
-        if self.cluster.version < ClusterVersion::SIXTH && to >= ClusterVersion::SIXTH {
+        if enables(ClusterVersion::CONSISTENT_GRANT_ORDER) {
             // Before version 6, a multi-lock retry updated only its first lock, so the replicas' indexes may disagree.
             self.indexes.free_with_waiters.clone().iter().for_each(|name| self.reindex(name));
         }
-        self.cluster.version = self.cluster.version.max(to);
+        self.cluster.version = from.max(to);
     }
 
     fn register(&mut self, node: NodeId, storage: StorageId) -> Outcome {

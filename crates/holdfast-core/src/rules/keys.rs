@@ -121,7 +121,7 @@ impl LockTable {
         let mut owner = author.owner.clone();
         self.indexes.owners.intern(&mut owner);
         let fence = Fence(self.counters.fence + 1);
-        let caller = author.owner.caller().filter(|_| self.cluster.version >= ClusterVersion::FOURTH);
+        let caller = author.owner.caller().filter(|_| self.cluster.version >= ClusterVersion::KEY_QUOTAS);
         let mut overlay = Overlay {
             written: BTreeMap::new(),
             bytes: self.keys.bytes,

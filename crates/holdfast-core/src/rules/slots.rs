@@ -16,7 +16,7 @@ use crate::values::version::ClusterVersion;
 impl LockTable {
     /// Gives a new hold its slots.
     pub(crate) fn assign_slots(&mut self, name: &LockName, hold: &mut Hold) {
-        if self.cluster.version >= ClusterVersion::THIRD {
+        if self.cluster.version >= ClusterVersion::SLOTS {
             hold.set_slots(self.indexes.pools.take(name, hold.share.permits()));
         }
     }
@@ -39,7 +39,7 @@ impl LockTable {
         let is_valid = self.locks.iter().all(|(name, lock)| {
             lock.holders.iter().all(|hold| {
                 let count =
-                    if self.cluster.version >= ClusterVersion::THIRD { hold.share.permits() } else { 0 };
+                    if self.cluster.version >= ClusterVersion::SLOTS { hold.share.permits() } else { 0 };
                 hold.extras.slots.len() == count as usize && pools.restore(name, &hold.extras.slots)
             })
         });

@@ -59,7 +59,7 @@ impl LockTable {
         self.start_delay(name, &hold, cause);
         self.sessions.remove(hold.lease.session(), hold.ticket);
         if let (Cause::Forced, Some(session)) = (cause, hold.lease.session())
-            && self.cluster.version >= ClusterVersion::SECOND
+            && self.cluster.version >= ClusterVersion::REVOKED_HOLD_REPORTS
         {
             self.sessions
                 .add_forced(session, ForcedHold { lock: name.clone(), fence: hold.fence, at: self.now });

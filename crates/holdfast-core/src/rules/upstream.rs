@@ -194,7 +194,7 @@ impl LockTable {
     }
 
     fn confirm_upstream(&mut self) {
-        if self.cluster.version >= ClusterVersion::FIFTH {
+        if self.cluster.version >= ClusterVersion::MIGRATION_RECORDS {
             self.upstream_mut().extras.confirmed_in = self.cluster.id;
         }
     }

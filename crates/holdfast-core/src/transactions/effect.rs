@@ -177,11 +177,11 @@ impl Effect {
     /// The cluster version that introduced it.
     pub(crate) fn since(&self) -> ClusterVersion {
         match self {
-            Self::Write(
-                _,
-                Change::CopyOf(_) | Change::Set(_, Expiry::At { .. }) | Change::Expire(Expiry::At { .. }),
-            ) => ClusterVersion::FOURTH,
-            _ => ClusterVersion::THIRD,
+            Self::Write(_, Change::CopyOf(_)) => ClusterVersion::KEY_COPIES,
+            Self::Write(_, Change::Set(_, Expiry::At { .. }) | Change::Expire(Expiry::At { .. })) => {
+                ClusterVersion::ABSOLUTE_EXPIRY
+            }
+            _ => ClusterVersion::KEY_SPACE,
         }
     }
 

@@ -226,8 +226,8 @@ impl Transition {
             | Self::Prolong
             | Self::Abort
             | Self::DropKeys
-            | Self::Forget => ClusterVersion::FOURTH,
-            Self::DrainWithRecord { .. } | Self::ImportWithRecord { .. } => ClusterVersion::FIFTH,
+            | Self::Forget => ClusterVersion::REDIS_MIGRATION,
+            Self::DrainWithRecord { .. } | Self::ImportWithRecord { .. } => ClusterVersion::MIGRATION_RECORDS,
         }
     }
 }

@@ -33,6 +33,43 @@ impl ClusterVersion {
 
 /// The version that introduced each feature. Use these names to check whether a cluster has the feature.
 impl ClusterVersion {
+    /// The access policy, and callers with their quotas.
+    pub const ACCESS_CONTROL: Self = Self::SECOND;
+    /// A session's renewal reports its revoked holds.
+    pub const REVOKED_HOLD_REPORTS: Self = Self::SECOND;
+    /// An attempt whose grant was abandoned can start again with the same token.
+    pub const RESTART_AFTER_ABANDON: Self = Self::SECOND;
+
+    /// The permits of a semaphore have slot numbers.
+    pub const SLOTS: Self = Self::THIRD;
+    /// Redis keys and transactions.
+    pub const KEY_SPACE: Self = Self::THIRD;
+    /// A cluster can be restricted to some prefixes of lock names.
+    pub const OWNED_PREFIXES: Self = Self::THIRD;
+    /// The statistics of the last hour are replicated.
+    pub const REPLICATED_ACTIVITY: Self = Self::THIRD;
+    /// An operator can end a session.
+    pub const FORCE_END_SESSION: Self = Self::THIRD;
+
+    /// One log entry processes a bounded number of deadlines.
+    pub const BOUNDED_EXPIRY: Self = Self::FOURTH;
+    /// The Unix time of the key space follows the wall clocks of a quorum.
+    pub const QUORUM_TIME: Self = Self::FOURTH;
+    /// A key can expire at a Unix time.
+    pub const ABSOLUTE_EXPIRY: Self = Self::FOURTH;
+    /// A transaction can copy a key.
+    pub const KEY_COPIES: Self = Self::FOURTH;
+    /// Keys count towards their caller's quota.
+    pub const KEY_QUOTAS: Self = Self::FOURTH;
+    /// The migration from Redis.
+    pub const REDIS_MIGRATION: Self = Self::FOURTH;
+
+    /// A migration from Redis records the keys that it copied, where it wrote, and which cluster confirmed it.
+    pub const MIGRATION_RECORDS: Self = Self::FIFTH;
+
+    /// The order of grants does not depend on whether a replica has loaded a snapshot.
+    pub const CONSISTENT_GRANT_ORDER: Self = Self::SIXTH;
+
     /// An operator can clear a completed run.
     pub const CLEAR_RUN: Self = Self::SEVENTH;
 }

@@ -60,7 +60,7 @@ impl LockTable {
     /// The epoch of the key space, or `None` until a command sets it. Below version 4, it defaults to a leader's wall clock
     /// sample.
     pub fn key_epoch(&self) -> Option<Epoch> {
-        if self.keys.state.epoch.is_some() || self.cluster.version >= ClusterVersion::FOURTH {
+        if self.keys.state.epoch.is_some() || self.cluster.version >= ClusterVersion::QUORUM_TIME {
             return self.keys.state.epoch;
         }
         Some(Epoch::fixed(self.wall_clock(self.now)?.saturating_sub(self.now.0)))

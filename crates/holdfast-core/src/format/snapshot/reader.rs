@@ -140,7 +140,7 @@ impl SnapshotReader {
             && body.sessions.len() as u64 == header.sessions
             && body.ended_sessions.len() as u64 == header.ended_sessions
             && body.events.len() as u64 == header.events
-            && (body.access.is_some() || header.version < ClusterVersion::SECOND);
+            && (body.access.is_some() || header.version < ClusterVersion::ACCESS_CONTROL);
         if !complete {
             return Err(SnapshotError::Incomplete);
         }

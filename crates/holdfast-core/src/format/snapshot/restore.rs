@@ -24,7 +24,7 @@ pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<Lock
     if !are_known || !many.is_consistent_with(&body.locks) {
         return None;
     }
-    let activity = if header.version < ClusterVersion::THIRD {
+    let activity = if header.version < ClusterVersion::REPLICATED_ACTIVITY {
         Activity::after(header.seq, header.now)
     } else {
         *body.activity.unwrap_or_default()
