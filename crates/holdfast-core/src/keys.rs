@@ -5,8 +5,8 @@
 //! everything it read is unchanged. On a conflict, the node runs the commands again. Replicas apply only the
 //! writes, so the state machine needs no knowledge of Redis syntax or scripts.
 //!
-//! In this code, a *take* is a key that a client has acquired as a lock, typically by checking that it is
-//! absent and creating it in the same command or script. Each take gets a fencing token.
+//! A *Redis lock* is a key that a client has acquired as a lock, typically by checking that it is
+//! absent and creating it in the same command or script. Each Redis lock gets a fencing token.
 
 mod budget;
 mod copying;

@@ -241,7 +241,7 @@ impl LockTable {
         self.locks.get_mut(lock).map(Arc::make_mut)
     }
 
-    /// The attempt's place in the queue of the lock, if it waits there.
+    /// The attempt's entry in the queue of the lock, if it waits there.
     pub(crate) fn waiter(&self, name: &LockName, key: &AttemptKey) -> Option<&Waiter> {
         let ticket = self.indexes.waits.ticket(key)?;
         self.locks.get(name)?.waiter(ticket)
@@ -291,18 +291,18 @@ impl LockTable {
         Ticket(self.counters.ticket)
     }
 
-    pub(crate) fn hold(&self, place: &AttemptRef) -> Option<&Hold> {
-        self.locks.get(&place.lock)?.hold(&place.key)
+    pub(crate) fn hold(&self, attempt: &AttemptRef) -> Option<&Hold> {
+        self.locks.get(&attempt.lock)?.hold(&attempt.key)
     }
 
-    pub(crate) fn hold_mut(&mut self, place: &AttemptRef) -> &mut Hold {
-        let hold = self.lock_mut(&place.lock).and_then(|lock| lock.hold_mut(&place.key));
+    pub(crate) fn hold_mut(&mut self, attempt: &AttemptRef) -> &mut Hold {
+        let hold = self.lock_mut(&attempt.lock).and_then(|lock| lock.hold_mut(&attempt.key));
         hold.expect("the caller has seen the hold")
     }
 
-    pub(crate) fn waiter_mut(&mut self, place: &AttemptRef) -> &mut Waiter {
-        let ticket = self.indexes.waits.ticket(&place.key);
-        let lock = self.lock_mut(&place.lock);
+    pub(crate) fn waiter_mut(&mut self, attempt: &AttemptRef) -> &mut Waiter {
+        let ticket = self.indexes.waits.ticket(&attempt.key);
+        let lock = self.lock_mut(&attempt.lock);
         lock.and_then(|lock| lock.waiter_mut(ticket?)).expect("the caller has seen the waiter")
     }
 

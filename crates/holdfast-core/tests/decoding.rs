@@ -82,16 +82,16 @@ fn attempt(name: &str, number: u8, wait_ms: u64) -> Op {
     })
 }
 
-fn places(names: &[&str], number: u8) -> Vec<AttemptRef> {
-    let place = |(name, n): (&&str, u8)| AttemptRef {
+fn parts(names: &[&str], number: u8) -> Vec<AttemptRef> {
+    let part = |(name, n): (&&str, u8)| AttemptRef {
         lock: LockName::new(name).unwrap(),
         key: AttemptKey([number + n; 16]),
     };
-    names.iter().zip(0..).map(place).collect()
+    names.iter().zip(0..).map(part).collect()
 }
 
 fn many(names: &[&str], number: u8, wait_ms: u64) -> Op {
-    let items = places(names, number).into_iter().map(|place| Item { place, share: Share::Exclusive });
+    let items = parts(names, number).into_iter().map(|part| Item { place: part, share: Share::Exclusive });
     Op::AcquireMany(AcquireMany {
         key: AttemptKey([number - 1; 16]),
         items: LockList::new(items.collect()).unwrap(),
@@ -103,7 +103,7 @@ fn many(names: &[&str], number: u8, wait_ms: u64) -> Op {
 }
 
 fn one_of_each() -> Vec<Op> {
-    let named = LockList::new(places(&["first", "second"], 21)).unwrap();
+    let named = LockList::new(parts(&["first", "second"], 21)).unwrap();
     let (lock, key) = (LockName::new("db").unwrap(), AttemptKey([1; 16]));
     let session = SessionRef { id: SessionId(1), key: SessionKey([4; 16]) };
     let ended = SessionRef { id: SessionId(2), key: SessionKey([5; 16]) };

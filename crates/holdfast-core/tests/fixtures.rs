@@ -45,11 +45,11 @@ fn history() -> Vec<Batch> {
             origin: origin(u64::from(n % 3) + 1, n.into()),
         })
     };
-    let places = |locks: [&str; 2], n: u8| -> Vec<_> {
+    let parts = |locks: [&str; 2], n: u8| -> Vec<_> {
         locks.iter().zip(n..).map(|(lock, n)| AttemptRef { lock: name(lock), key: key(n) }).collect()
     };
     let acquire_many = |locks: [&str; 2], n: u8, owner: &str, wait_ms: u64| {
-        let items = places(locks, n).into_iter().map(|place| Item { place, share: Share::Shared });
+        let items = parts(locks, n).into_iter().map(|part| Item { place: part, share: Share::Shared });
         Op::AcquireMany(AcquireMany {
             key: key(n - 1),
             items: LockList::new(items.collect()).unwrap(),
@@ -59,7 +59,7 @@ fn history() -> Vec<Batch> {
             origin: origin(u64::from(n % 3) + 1, n.into()),
         })
     };
-    let named = Some(LockList::new(places(["many b", "many a"], 31)).unwrap());
+    let named = Some(LockList::new(parts(["many b", "many a"], 31)).unwrap());
     let session = |id: u64, n: u8| SessionRef { id: SessionId(id), key: SessionKey([n; 16]) };
     let open = |n: u8, owner: &str, ttl_ms: u64| Op::OpenSession {
         key: SessionKey([n; 16]),
@@ -137,7 +137,7 @@ fn history() -> Vec<Batch> {
                 Op::RenewMany { key: key(30), named, ttl: None },
                 Op::ReleaseMany {
                     key: key(40),
-                    named: Some(LockList::new(places(["many a", "many c"], 41)).unwrap()),
+                    named: Some(LockList::new(parts(["many a", "many c"], 41)).unwrap()),
                 },
             ],
         ),
@@ -301,8 +301,8 @@ fn meaning(table: &LockTable) -> String {
             vec![(attempt.acquire.lock, attempt.acquire.key, attempt.acquire.owner)]
         }
         Op::AcquireMany(attempt) => {
-            let place = |item: &Item| (item.place.lock.clone(), item.place.key, attempt.owner.clone());
-            attempt.items.iter().map(place).collect()
+            let part = |item: &Item| (item.place.lock.clone(), item.place.key, attempt.owner.clone());
+            attempt.items.iter().map(part).collect()
         }
         _ => vec![],
     };

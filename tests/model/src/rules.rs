@@ -166,11 +166,11 @@ impl Model {
             }
             Op::AcquireMany(new) => self.acquire_many(new),
             Op::RenewMany { key, named, ttl } => {
-                let named = named.as_ref().map(|places| places.iter().cloned().collect());
+                let named = named.as_ref().map(|parts| parts.iter().cloned().collect());
                 self.renew_many(key, named, *ttl)
             }
             Op::ReleaseMany { key, named } => {
-                let named = named.as_ref().map(|places| places.iter().cloned().collect());
+                let named = named.as_ref().map(|parts| parts.iter().cloned().collect());
                 self.release_many(key, named)
             }
             Op::ForceRelease { .. } | Op::ForceLeave { .. } => self.intervene(op),

@@ -36,7 +36,7 @@ use crate::values::work;
 
 /// The approximate memory used by a condition, excluding the key's name.
 const READ_MEMORY_BYTES: usize = 96;
-/// The first placeholder fence for uncommitted takes. It is above every real fence.
+/// The first placeholder fence for uncommitted Redis locks. It is above every real fence.
 pub(super) const FIRST_FENCE: Fence = Fence(Fence::MAX.0 + 1);
 
 /// The key space at one revision, with uncommitted effects. It shares its memory with the table.
@@ -111,12 +111,12 @@ pub enum TimeLeft {
     Ms(u64),
 }
 
-/// The fence of a take.
+/// The fence of a Redis lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RedisLockFence {
-    /// The take is committed.
+    /// The Redis lock is committed.
     Known(Fence),
-    /// The take is uncommitted. Its fence is assigned when the transaction commits.
+    /// The Redis lock is uncommitted. Its fence is assigned when the transaction commits.
     AfterCommit,
 }
 
@@ -212,7 +212,7 @@ impl Draft {
         Some(self.entry(key)?.extras.expires_unix_ms?.get())
     }
 
-    /// Reads the fence of a key's take. None if the key is not a take.
+    /// Reads the fence of a Redis lock. None if the key was not acquired as a lock.
     pub fn fence(&mut self, key: &Key) -> Option<RedisLockFence> {
         self.peek(key);
         let fence = self.entry(key)?.fence()?;
@@ -269,7 +269,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Starts the next command of a pipeline. Reads by earlier commands do not turn its writes into takes.
+    /// Starts the next command of a pipeline. Reads by earlier commands do not turn its writes into Redis locks.
     pub fn begin_command(&mut self) {
         self.command += 1;
     }
@@ -342,7 +342,7 @@ impl Draft {
         self.source.revision
     }
 
-    /// The committed take of a key: its owner, its connection and its age in milliseconds. This adds no commit condition.
+    /// The owner, connection and age in milliseconds of a committed Redis lock. This adds no commit condition.
     pub fn taker(&self, key: &Key) -> Option<(&Owner, u64, u64)> {
         let redis_lock = self.source.entries.get(key)?.redis_lock.as_ref()?;
         Some((&redis_lock.owner, redis_lock.connection, self.overlay.now.since(redis_lock.granted_at)))

@@ -61,7 +61,7 @@ pub(crate) struct Overlay {
     pub(crate) version: u64,
     /// The time from which TTLs count.
     pub(crate) now: ClusterTime,
-    /// The template for the next take. Its fence is incremented after each use.
+    /// The template for the next Redis lock. Its fence is incremented after each use.
     pub(crate) next_redis_lock: RedisLock,
     /// The caller whose quota is charged for keys that grow.
     pub(crate) caller: Option<CallerName>,

@@ -177,7 +177,7 @@ pub struct RedisLocks {
 }
 
 impl RedisLocks {
-    /// The takes in the order of their names, from `name` on.
+    /// The Redis locks in the order of their names, from `name` on.
     pub fn from(&self, name: &str) -> impl Iterator<Item = RedisLockView<'_>> + use<'_> {
         redis_locks_from(&self.entries, &self.redis_locks, name)
     }
@@ -215,7 +215,7 @@ pub struct RedisLockView<'a> {
 }
 
 impl<'a> RedisLockView<'a> {
-    /// The [metadata](Self::metadata) of a take whose key never expires.
+    /// The [metadata](Self::metadata) of a Redis lock whose key never expires.
     pub const METADATA_WITHOUT_TTL: &'static str = r#"{"via":"redis","expires":false}"#;
 
     pub(crate) fn of(name: &'a str, key: &'a Key, entry: &'a Entry) -> Option<Self> {

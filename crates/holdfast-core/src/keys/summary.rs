@@ -54,7 +54,7 @@ impl Draft {
             || self.effects_since(checkpoint).any(ends_redis_lock)
     }
 
-    /// Detects a counter that a script updates with `GET` and `SET`. It is recorded as a take, but has no
+    /// Detects a counter that a script updates with `GET` and `SET`. It is recorded as a Redis lock, but has no
     /// holder.
     fn stays_counter(&self, key: &Key) -> bool {
         let is_counter = self.entry(key).is_some_and(|entry| entry.may_be_counter());

@@ -56,11 +56,11 @@ impl Lock {
     }
 
     pub(crate) fn waiter(&self, ticket: Ticket) -> Option<&Waiter> {
-        self.extras.queue.as_ref()?.get(self.place_of(ticket)?)
+        self.extras.queue.as_ref()?.get(self.position_of(ticket)?)
     }
 
     pub(crate) fn waiter_mut(&mut self, ticket: Ticket) -> Option<&mut Waiter> {
-        let at = self.place_of(ticket)?;
+        let at = self.position_of(ticket)?;
         self.extras.get_mut()?.queue.as_mut()?.get_mut(at)
     }
 
@@ -69,13 +69,13 @@ impl Lock {
     }
 
     /// The waiter's zero-based queue position.
-    pub(crate) fn place_of(&self, ticket: Ticket) -> Option<usize> {
+    pub(crate) fn position_of(&self, ticket: Ticket) -> Option<usize> {
         self.extras.queue.as_ref()?.binary_search_by_key(&ticket, |waiter| waiter.ticket).ok()
     }
 
     /// Takes a waiter out of the queue; an empty queue takes no memory.
     pub(crate) fn remove_waiter(&mut self, ticket: Ticket) -> Option<Waiter> {
-        let at = self.place_of(ticket)?;
+        let at = self.position_of(ticket)?;
         self.extras.change(|extras| {
             let waiter = extras.queue.as_mut()?.remove(at);
             extras.queue.take_if(|queue| queue.is_empty());

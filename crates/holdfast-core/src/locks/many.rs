@@ -14,7 +14,8 @@ use crate::values::text::LockName;
 /// The locks that a multi-lock attempt waits for or still holds. Never empty.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MultiLock {
-    pub(crate) places: Vec<AttemptRef>,
+    /// One part for each lock, in the order of the request.
+    pub(crate) parts: Vec<AttemptRef>,
 }
 
 /// All active multi-lock attempts.
@@ -27,7 +28,7 @@ pub(crate) struct MultiLockIndex {
 
 impl MultiLockIndex {
     pub(crate) fn restore(records: OrdMap<AttemptKey, Arc<MultiLock>>) -> Self {
-        let of = records.iter().flat_map(|(key, many)| many.places.iter().map(|place| (place.key, *key)));
+        let of = records.iter().flat_map(|(key, many)| many.parts.iter().map(|part| (part.key, *key)));
         Self { of: of.collect(), records }
     }
 
@@ -35,18 +36,17 @@ impl MultiLockIndex {
         &self.records
     }
 
-    /// Validates a snapshot: each attempt waits for all its locks or holds all of them, and no two share a place.
+    /// Validates a snapshot: each attempt waits for all its locks or holds all of them, and no two share a part.
     pub(crate) fn is_consistent_with(&self, locks: &OrdMap<LockName, Arc<Lock>>) -> bool {
         let is_hold =
-            |place: &AttemptRef| locks.get(&place.lock).is_some_and(|lock| lock.hold(&place.key).is_some());
-        let is_wait = |place: &AttemptRef| {
-            locks.get(&place.lock).is_some_and(|lock| lock.waiters().any(|waiter| waiter.key == place.key))
+            |part: &AttemptRef| locks.get(&part.lock).is_some_and(|lock| lock.hold(&part.key).is_some());
+        let is_wait = |part: &AttemptRef| {
+            locks.get(&part.lock).is_some_and(|lock| lock.waiters().any(|waiter| waiter.key == part.key))
         };
-        let places = self.records.values().map(|many| many.places.len()).sum();
-        self.of.len() == places
+        let parts = self.records.values().map(|many| many.parts.len()).sum();
+        self.of.len() == parts
             && self.records.values().all(|many| {
-                !many.places.is_empty()
-                    && (many.places.iter().all(is_hold) || many.places.iter().all(is_wait))
+                !many.parts.is_empty() && (many.parts.iter().all(is_hold) || many.parts.iter().all(is_wait))
             })
     }
 
@@ -65,29 +65,29 @@ impl MultiLockIndex {
 
     /// Whether this key owns the wait's timer. In a multi-lock attempt, only the first lock's key does.
     pub(crate) fn has_timer_at(&self, key: &AttemptKey) -> bool {
-        self.of(key).is_none_or(|many| many.places[0].key == *key)
+        self.of(key).is_none_or(|many| many.parts[0].key == *key)
     }
 
-    pub(crate) fn insert(&mut self, key: AttemptKey, places: Vec<AttemptRef>) {
-        self.of.extend(places.iter().map(|place| (place.key, key)));
-        self.records.insert(key, Arc::new(MultiLock { places }));
+    pub(crate) fn insert(&mut self, key: AttemptKey, parts: Vec<AttemptRef>) {
+        self.of.extend(parts.iter().map(|part| (part.key, key)));
+        self.records.insert(key, Arc::new(MultiLock { parts }));
     }
 
     pub(crate) fn remove_whole(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Arc<MultiLock>)> {
         let whole = *self.of.get(key)?;
         let many = self.records.remove(&whole)?;
-        for place in &many.places {
-            self.of.remove(&place.key);
+        for part in &many.parts {
+            self.of.remove(&part.key);
         }
         Some((whole, many))
     }
 
-    /// Removes one place. Returns the attempt's key and its first remaining place.
-    pub(crate) fn remove_place(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Option<AttemptRef>)> {
+    /// Removes one part. Returns the attempt's key and its first remaining part.
+    pub(crate) fn remove_part(&mut self, key: &AttemptKey) -> Option<(AttemptKey, Option<AttemptRef>)> {
         let whole = self.of.remove(key)?;
         let many = Arc::make_mut(self.records.get_mut(&whole)?);
-        many.places.retain(|place| place.key != *key);
-        let first = many.places.first().cloned();
+        many.parts.retain(|part| part.key != *key);
+        let first = many.parts.first().cloned();
         if first.is_none() {
             self.records.remove(&whole);
         }

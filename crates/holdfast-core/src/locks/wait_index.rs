@@ -34,7 +34,7 @@ impl Party {
     }
 }
 
-/// The places in all queues. Derived: not part of a snapshot.
+/// The waiters of all queues. Derived: not part of a snapshot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Waits {
     by_key: BTreeMap<AttemptKey, Ticket>,
@@ -70,11 +70,11 @@ impl Waits {
     }
 
     pub(crate) fn is_waiting(&self, party: &Party) -> bool {
-        self.places(party).next().is_some()
+        self.locks_awaited_by(party).next().is_some()
     }
 
     /// The locks that a party is waiting for, in ticket order.
-    pub(crate) fn places(&self, party: &Party) -> impl Iterator<Item = (Ticket, &LockName)> {
+    pub(crate) fn locks_awaited_by(&self, party: &Party) -> impl Iterator<Item = (Ticket, &LockName)> {
         let (first, last) = ((party.clone(), Ticket(0)), (party.clone(), Ticket(u64::MAX)));
         self.by_party.range(first..=last).map(|((_, ticket), lock)| (*ticket, lock))
     }

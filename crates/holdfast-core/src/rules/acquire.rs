@@ -200,7 +200,7 @@ impl LockTable {
             let hold = hold.clone();
             return Ok(CommandOutput::Granted(self.grant_of(&hold)));
         }
-        let ahead = record.place_of(ticket).ok_or_else(|| self.quota_rejection(&attempt.key))?;
+        let ahead = record.position_of(ticket).ok_or_else(|| self.quota_rejection(&attempt.key))?;
         if attempt.wait.ms() == 0 {
             return self.stop_waiting(&attempt.lock, ticket);
         }

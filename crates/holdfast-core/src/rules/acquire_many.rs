@@ -22,7 +22,7 @@ use crate::values::version::ClusterVersion;
 impl LockTable {
     pub(crate) fn acquire_many(&mut self, attempt: &AcquireMany) -> Outcome {
         if let Some(many) = self.many.get(&attempt.key).cloned() {
-            return match self.indexes.waits.ticket(&many.places[0].key) {
+            return match self.indexes.waits.ticket(&many.parts[0].key) {
                 Some(_) => self.repeat_queued_many(attempt, &many),
                 None => self.repeat_held_many(attempt, &many),
             };
@@ -34,7 +34,9 @@ impl LockTable {
         let last_ticket = self.counters.ticket;
         let outcome = match attempt.items.iter().find(|item| !self.is_free_for(item)) {
             None => self.acquire_many_free(attempt),
-            Some(Item { place, .. }) if attempt.wait.ms() == 0 => Err(self.held(&place.lock).at(&place.lock)),
+            Some(Item { place: part, .. }) if attempt.wait.ms() == 0 => {
+                Err(self.held(&part.lock).at(&part.lock))
+            }
             Some(_) => self.acquire_many_busy(attempt),
         };
         if self.counters.ticket == last_ticket {
@@ -93,9 +95,9 @@ impl LockTable {
             };
             self.begin_hold(&item.place.lock, hold, false, None);
         }
-        let places = places_of(&attempt.items);
-        let output = self.granted_many(&places);
-        self.many.insert(attempt.key, places);
+        let parts = parts_of(&attempt.items);
+        let output = self.granted_many(&parts);
+        self.many.insert(attempt.key, parts);
         output
     }
 
@@ -109,7 +111,7 @@ impl LockTable {
         let wanted: Vec<_> = attempt.items.iter().map(|item| (&item.place.lock, item.share)).collect();
         self.callers.check(&attempt.owner, QuotaKind::Waits, wanted.len())?;
         self.check_cycle(Party::of(&attempt.owner, None), &wanted)?;
-        self.many.insert(attempt.key, places_of(&attempt.items));
+        self.many.insert(attempt.key, parts_of(&attempt.items));
         for item in attempt.items.iter() {
             let waiter = Waiter {
                 ticket: self.next_ticket(),
@@ -132,54 +134,54 @@ impl LockTable {
 
     /// Returns the same grants and renews their leases.
     fn repeat_held_many(&mut self, attempt: &AcquireMany, many: &MultiLock) -> Outcome {
-        for Item { place, share } in attempt.items.iter() {
-            let Some(hold) = self.hold(place).filter(|_| many.places.contains(place)) else {
-                let ended = self.tombstones.get(&place.key, self.now).map(Tombstone::rejection);
-                return Err(ended.unwrap_or(Rejection::TokenConflict).at(&place.lock));
+        for Item { place: part, share } in attempt.items.iter() {
+            let Some(hold) = self.hold(part).filter(|_| many.parts.contains(part)) else {
+                let ended = self.tombstones.get(&part.key, self.now).map(Tombstone::rejection);
+                return Err(ended.unwrap_or(Rejection::TokenConflict).at(&part.lock));
             };
             let is_known_ttl = hold.matches_lease(LeaseRequest::Ttl(attempt.ttl));
             if *share != hold.share || attempt.owner != hold.owner || !is_known_ttl {
-                return Err(Rejection::TokenConflict.at(&place.lock));
+                return Err(Rejection::TokenConflict.at(&part.lock));
             }
         }
-        if places_of(&attempt.items) != many.places {
+        if parts_of(&attempt.items) != many.parts {
             return Err(Rejection::TokenConflict);
         }
-        let first = &many.places[0];
+        let first = &many.parts[0];
         let is_same_call = self.hold(first).is_some_and(|hold| hold.origin() == Some(attempt.origin));
-        self.extend_all(&many.places, None);
+        self.extend_all(&many.parts, None);
         if is_same_call {
             self.hold_mut(first).mark_delivered(Some(attempt.origin));
         }
-        self.granted_many(&places_of(&attempt.items))
+        self.granted_many(&parts_of(&attempt.items))
     }
 
     /// Handles a waiter's retry: keeps its queue positions, restarts its timeout and records the request.
     fn repeat_queued_many(&mut self, attempt: &AcquireMany, many: &MultiLock) -> Outcome {
-        let is_same = |Item { place, share }: &Item| {
-            let waiter = self.waiter(&place.lock, &place.key);
+        let is_same = |Item { place: part, share }: &Item| {
+            let waiter = self.waiter(&part.lock, &part.key);
             waiter.is_some_and(|waiter| {
                 let requested = LeaseRequest::Ttl(attempt.ttl);
                 (waiter.share, waiter.requested, &waiter.owner) == (*share, requested, &attempt.owner)
             })
         };
         // The order must match too, because calls wait on the first lock.
-        if places_of(&attempt.items) != many.places || !attempt.items.iter().all(is_same) {
+        if parts_of(&attempt.items) != many.parts || !attempt.items.iter().all(is_same) {
             return Err(Rejection::TokenConflict);
         }
         let until = self.now.after(attempt.wait.ms());
-        for place in &many.places {
-            let waiter = self.waiter_mut(place);
+        for part in &many.parts {
+            let waiter = self.waiter_mut(part);
             waiter.origins.add(attempt.origin);
             let former = std::mem::replace(&mut waiter.waiting.until, until);
             let ticket = waiter.ticket;
-            if self.many.has_timer_at(&place.key) {
+            if self.many.has_timer_at(&part.key) {
                 self.indexes.timers.clear(former, ticket);
-                self.indexes.timers.set(until, ticket, &place.lock);
+                self.indexes.timers.set(until, ticket, &part.lock);
             }
             // The retry may have made the waiter present, and a replica that restores a snapshot would index it so.
             if self.cluster.version >= ClusterVersion::CONSISTENT_GRANT_ORDER {
-                self.reindex(&place.lock);
+                self.reindex(&part.lock);
             }
         }
         self.arrive(attempt.items.first().place.key, attempt.origin);
@@ -188,13 +190,13 @@ impl LockTable {
 
     /// Answers an attempt that was just queued.
     fn many_waiter_outcome(&mut self, attempt: &AcquireMany) -> Outcome {
-        let places = places_of(&attempt.items);
+        let parts = parts_of(&attempt.items);
         let first = &attempt.items.first().place;
         self.grant_next(&first.lock);
         if self.hold(first).is_some() {
             let hold = self.hold_mut(first);
             hold.mark_delivered(hold.origin()); // This call delivers the grant.
-            return self.granted_many(&places);
+            return self.granted_many(&parts);
         }
         if self.indexes.waits.ticket(&first.key).is_none() {
             return Err(self.quota_rejection(&first.key));
@@ -202,11 +204,11 @@ impl LockTable {
         if attempt.wait.ms() == 0 {
             return self.stop_waiting_for_many(attempt);
         }
-        let place_of = |place: &AttemptRef| {
-            let ticket = self.indexes.waits.ticket(&place.key)?;
-            self.locks.get(&place.lock)?.place_of(ticket)
+        let position_of = |part: &AttemptRef| {
+            let ticket = self.indexes.waits.ticket(&part.key)?;
+            self.locks.get(&part.lock)?.position_of(ticket)
         };
-        let ahead = places.iter().filter_map(place_of).max().expect("the attempt is queued");
+        let ahead = parts.iter().filter_map(position_of).max().expect("the attempt is queued");
         Ok(CommandOutput::Queued { place: ahead as u64 + 1 })
     }
 
@@ -216,13 +218,13 @@ impl LockTable {
         self.leave(first, Cause::WaitTimeout);
         self.grant_next(&first.lock);
         Err(match attempt.items.iter().find(|item| !self.is_free_for(item)) {
-            Some(Item { place, .. }) => self.held(&place.lock).at(&place.lock),
+            Some(Item { place: part, .. }) => self.held(&part.lock).at(&part.lock),
             // See [`LockTable::stop_waiting`].
             None => Rejection::NotHolder,
         })
     }
 }
 
-fn places_of(items: &LockList<Item>) -> Vec<AttemptRef> {
+fn parts_of(items: &LockList<Item>) -> Vec<AttemptRef> {
     items.iter().map(|item| item.place.clone()).collect()
 }

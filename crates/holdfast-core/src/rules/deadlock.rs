@@ -26,7 +26,7 @@ const VISITS_MAX: usize = 1_024;
 /// A node in the wait-for graph: a waiting attempt that blocks another.
 struct Step {
     /// The locks that the attempt waits for.
-    places: Vec<AttemptRef>,
+    parts: Vec<AttemptRef>,
     /// The previous step; none if the new wait depends on this one directly.
     from: Option<usize>,
     /// The lock at which this attempt blocks the previous step.
@@ -83,12 +83,12 @@ impl Search<'_> {
             self.follow(None, &Wait { name, lock, ticket: Ticket(u64::MAX), share: *share });
         }
         while let Some(at) = self.todo.pop_front() {
-            for place in self.steps[at].places.clone() {
-                let Some(lock) = table.locks.get(&place.lock) else { continue };
-                let Some(waiter) = table.waiter(&place.lock, &place.key) else { continue };
+            for part in self.steps[at].parts.clone() {
+                let Some(lock) = table.locks.get(&part.lock) else { continue };
+                let Some(waiter) = table.waiter(&part.lock, &part.key) else { continue };
                 let (ticket, share) = (waiter.ticket, waiter.share);
-                if self.follow(Some(at), &Wait { name: &place.lock, lock, ticket, share }) {
-                    return Some(self.cycle(at, place.lock));
+                if self.follow(Some(at), &Wait { name: &part.lock, lock, ticket, share }) {
+                    return Some(self.cycle(at, part.lock));
                 }
                 if self.visits > VISITS_MAX {
                     return None;
@@ -107,7 +107,7 @@ impl Search<'_> {
                     return true;
                 }
             } else if self.seen_parties.insert(party.clone()) {
-                for (ticket, name) in table.indexes.waits.places(&party) {
+                for (ticket, name) in table.indexes.waits.locks_awaited_by(&party) {
                     let waiter = table.locks.get(name).and_then(|lock| lock.waiter(ticket));
                     if let Some(waiter) = waiter {
                         self.push_blocker(from, wait, name, waiter.key);
@@ -122,20 +122,20 @@ impl Search<'_> {
         false
     }
 
-    /// Queues a blocking attempt, given one of its places.
+    /// Queues a blocking attempt, given one of its parts.
     fn push_blocker(&mut self, from: Option<usize>, wait: &Wait<'_>, name: &LockName, key: AttemptKey) {
         self.visits += 1;
         let is_present = self.table.waiter(name, &key).is_some_and(|waiter| self.table.is_present(waiter));
         if self.visits > VISITS_MAX || !is_present {
             return;
         }
-        let places = match self.table.many.of(&key) {
-            Some(many) => many.places.clone(),
+        let parts = match self.table.many.of(&key) {
+            Some(many) => many.parts.clone(),
             None => vec![AttemptRef { lock: name.clone(), key }],
         };
-        if self.seen.insert(places[0].key) {
+        if self.seen.insert(parts[0].key) {
             self.todo.push_back(self.steps.len());
-            self.steps.push(Step { places, from, via: wait.name.clone() });
+            self.steps.push(Step { parts, from, via: wait.name.clone() });
         }
     }
 

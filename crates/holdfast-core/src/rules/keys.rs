@@ -299,7 +299,7 @@ impl LockTable {
     }
 }
 
-/// A take counts as deleted if another connection removed or replaced it without reading it first.
+/// A Redis lock counts as deleted if another connection removed or replaced it without reading it first.
 fn cause_of_end(redis_lock: &RedisLock, author: &Author, step: &Step) -> Cause {
     let is_whole = !matches!(&step.effect, Effect::Write(_, change) if !change.is_whole());
     let is_deleted = is_whole && !step.has_looked && redis_lock.connection != author.connection;

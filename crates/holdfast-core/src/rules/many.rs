@@ -17,12 +17,12 @@ use crate::values::lock_list::AttemptRef;
 
 impl LockTable {
     /// Builds the result for an attempt that holds all these locks.
-    pub(crate) fn granted_many(&self, places: &[AttemptRef]) -> Outcome {
-        let hold = |place| self.hold(place).expect("the attempt holds all its locks");
-        let spans = places.iter().map(|place| self.span_of(hold(place)));
-        let with_slots = places.iter().map(hold).filter(|hold| !hold.extras.slots.is_empty());
+    pub(crate) fn granted_many(&self, parts: &[AttemptRef]) -> Outcome {
+        let hold = |part| self.hold(part).expect("the attempt holds all its locks");
+        let spans = parts.iter().map(|part| self.span_of(hold(part)));
+        let with_slots = parts.iter().map(hold).filter(|hold| !hold.extras.slots.is_empty());
         Ok(CommandOutput::GrantedMany(ManyGrant {
-            fences: places.iter().map(|place| (place.lock.clone(), hold(place).fence)).collect(),
+            fences: parts.iter().map(|part| (part.lock.clone(), hold(part).fence)).collect(),
             ttl: spans.clone().map(|span| span.ttl).min().expect("the attempt has a lock"),
             expires_in_ms: spans.map(|span| span.left_ms(self.now)).min().unwrap_or(0),
             slots: with_slots.map(|hold| (hold.fence, hold.extras.slots.clone())).collect(),
@@ -31,26 +31,26 @@ impl LockTable {
 
     /// Whether a multi-lock waiter is first in all its queues, and each lock has room for it.
     pub(crate) fn is_in_turn_elsewhere(&self, key: &AttemptKey) -> bool {
-        let is_next_at = |place: &AttemptRef| {
-            !self.is_blocked_by_key(&place.lock)
-                && self.locks.get(&place.lock).is_some_and(|lock| {
+        let is_next_at = |part: &AttemptRef| {
+            !self.is_blocked_by_key(&part.lock)
+                && self.locks.get(&part.lock).is_some_and(|lock| {
                     let next = self.present_waiters(lock).next();
-                    next.is_some_and(|next| next.key == place.key && lock.has_room_for(next.share))
+                    next.is_some_and(|next| next.key == part.key && lock.has_room_for(next.share))
                 })
         };
-        self.many.of(key).is_none_or(|many| many.places.iter().all(is_next_at))
+        self.many.of(key).is_none_or(|many| many.parts.iter().all(is_next_at))
     }
 
     /// Grants all of a waiter's locks. Returns false and leaves the waiter queued if too few fences remain.
     pub(crate) fn grant_many_from_queue(&mut self, many: &MultiLock) -> bool {
-        if !self.has_fences(many.places.len()) {
+        if !self.has_fences(many.parts.len()) {
             return false;
         }
-        for (at, place) in many.places.iter().enumerate() {
-            let waiter = self.take_place(place);
+        for (at, part) in many.parts.iter().enumerate() {
+            let waiter = self.dequeue(part);
             let fence = self.next_fence().expect("enough fences are left");
-            self.grant_waiter(&place.lock, waiter, fence, at == 0);
-            self.entry.grant_pending.push_back(place.lock.clone());
+            self.grant_waiter(&part.lock, waiter, fence, at == 0);
+            self.entry.grant_pending.push_back(part.lock.clone());
         }
         true
     }
@@ -62,10 +62,10 @@ impl LockTable {
     /// Removes an attempt from its other queues after it left one.
     pub(crate) fn leave_with(&mut self, key: &AttemptKey, cause: Cause) {
         let Some((whole, many)) = self.many.remove_whole(key) else { return };
-        for place in many.places.iter().filter(|place| place.key != *key) {
-            let waiter = self.take_place(place);
-            self.end_wait(&place.lock, waiter, cause);
-            self.entry.grant_pending.push_back(place.lock.clone());
+        for part in many.parts.iter().filter(|part| part.key != *key) {
+            let waiter = self.dequeue(part);
+            self.end_wait(&part.lock, waiter, cause);
+            self.entry.grant_pending.push_back(part.lock.clone());
         }
         if matches!(cause, Cause::Released | Cause::Forced) {
             self.tombstones.insert(whole, Tombstone::new(cause, None, self.now));
@@ -74,8 +74,8 @@ impl LockTable {
 
     /// Removes an ended hold from its attempt, which keeps the others. Unless an operator ended it, the grant counts
     /// as delivered.
-    pub(crate) fn drop_place(&mut self, ended: &mut Hold, tombstone: Tombstone) {
-        match self.many.remove_place(&ended.key) {
+    pub(crate) fn drop_part(&mut self, ended: &mut Hold, tombstone: Tombstone) {
+        match self.many.remove_part(&ended.key) {
             Some((_, Some(first))) if tombstone.cause == Cause::Forced => self.leave_unclaimed(&first, ended),
             Some((_, Some(first))) => self.mark_claimed(&first),
             Some((whole, None)) => self.tombstones.insert(whole, tombstone),
@@ -99,13 +99,13 @@ impl LockTable {
 
     /// The fence used to claim a grant from the queue. A multi-lock attempt uses the fence of its first lock.
     pub fn claimed_by(&self, key: &AttemptKey, fence: Fence) -> Fence {
-        let first = self.many.of(key).and_then(|many| self.hold(&many.places[0]));
+        let first = self.many.of(key).and_then(|many| self.hold(&many.parts[0]));
         first.map_or(fence, |first| first.fence)
     }
 
     /// Marks the whole grant as delivered after one of its holds was renewed.
     pub(crate) fn claim_with(&mut self, key: &AttemptKey) {
-        if let Some(first) = self.many.of(key).map(|many| many.places[0].clone()) {
+        if let Some(first) = self.many.of(key).map(|many| many.parts[0].clone()) {
             self.mark_claimed(&first);
         }
     }
@@ -115,19 +115,19 @@ impl LockTable {
         hold.mark_delivered(None);
     }
 
-    /// Removes an attempt from all its queues, given any one of its places.
-    pub(crate) fn leave(&mut self, place: &AttemptRef, cause: Cause) {
-        let waiter = self.take_place(place);
-        self.end_wait(&place.lock, waiter, cause);
+    /// Removes an attempt from all its queues, given any one of its parts.
+    pub(crate) fn leave(&mut self, part: &AttemptRef, cause: Cause) {
+        let waiter = self.dequeue(part);
+        self.end_wait(&part.lock, waiter, cause);
     }
 
-    pub(crate) fn take_place(&mut self, place: &AttemptRef) -> Waiter {
-        let ticket = self.indexes.waits.ticket(&place.key).expect("the attempt waits");
-        self.take_waiter(&place.lock, ticket)
+    pub(crate) fn dequeue(&mut self, part: &AttemptRef) -> Waiter {
+        let ticket = self.indexes.waits.ticket(&part.key).expect("the attempt waits");
+        self.take_waiter(&part.lock, ticket)
     }
 
     /// The locks that an attempt holds, or waits for.
     pub fn places_of_many(&self, key: &AttemptKey) -> Option<&[AttemptRef]> {
-        self.many.get(key).map(|many| many.places.as_slice())
+        self.many.get(key).map(|many| many.parts.as_slice())
     }
 }

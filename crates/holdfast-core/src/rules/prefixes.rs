@@ -19,7 +19,7 @@ impl LockTable {
         &self.cluster.prefixes
     }
 
-    /// The foreign locks with this prefix that still have a hold, a take, a delay or a completed run, in order.
+    /// The foreign locks with this prefix that still have a hold, a Redis lock, a delay or a completed run, in order.
     pub fn foreign_locks(&self, prefix: &str) -> impl Iterator<Item = LockName> {
         self.cluster.prefixes.prefixes.foreign_names(prefix, |from| {
             let mut locks = self.locks.range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded));
@@ -64,9 +64,9 @@ impl LockTable {
 
     /// Empties the queues of foreign locks. Queues are served only afterwards, so none of these waiters is granted.
     fn end_foreign_waits(&mut self) {
-        let mut places = Vec::new();
+        let mut attempts = Vec::new();
         for lock in self.foreign_locks("") {
-            places.extend(
+            attempts.extend(
                 self.locks
                     .get(&lock)
                     .into_iter()
@@ -74,13 +74,13 @@ impl LockTable {
                     .map(|waiter| AttemptRef { lock: lock.clone(), key: waiter.key }),
             );
         }
-        for place in &places {
+        for attempt in &attempts {
             // A multi-lock waiter may already be gone, because leaving one queue removes it from all of them.
-            if self.indexes.waits.ticket(&place.key).is_some() {
-                self.leave(place, Cause::WrongCluster);
+            if self.indexes.waits.ticket(&attempt.key).is_some() {
+                self.leave(attempt, Cause::WrongCluster);
             }
         }
-        places.dedup_by(|a, b| a.lock == b.lock);
-        places.iter().for_each(|place| self.grant_next(&place.lock));
+        attempts.dedup_by(|a, b| a.lock == b.lock);
+        attempts.iter().for_each(|attempt| self.grant_next(&attempt.lock));
     }
 }

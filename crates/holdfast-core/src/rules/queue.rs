@@ -45,7 +45,7 @@ impl LockTable {
         while let Some(waiter) = self.next_in_turn(name) {
             let next = waiter.ticket;
             let many = self.many.of(&waiter.key).cloned();
-            let holds = many.as_ref().map_or(1, |many| many.places.len());
+            let holds = many.as_ref().map_or(1, |many| many.parts.len());
             if !self.callers.may_hold(&waiter.owner, holds) {
                 let waiter = self.take_waiter(name, next);
                 self.end_wait(name, waiter, Cause::QuotaFull);

@@ -37,7 +37,7 @@ impl LockTable {
     }
 
     /// Releases one of several locks. The result has the same meaning as in [`Self::give_up`].
-    pub(crate) fn release_place(&mut self, lock: &LockName, key: &AttemptKey) -> Option<Option<Fence>> {
+    pub(crate) fn release_part(&mut self, lock: &LockName, key: &AttemptKey) -> Option<Option<Fence>> {
         self.give_up(lock, key, Cause::Released).or_else(|| {
             match self.release_with_options(lock, key, Run::Incomplete)? {
                 CommandOutput::ReleasedWithOptions { fence, .. } => Some(Some(fence)),

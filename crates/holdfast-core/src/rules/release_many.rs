@@ -18,45 +18,45 @@ impl LockTable {
         named: Option<&LockList<AttemptRef>>,
         ttl: Option<Ttl>,
     ) -> Outcome {
-        let places = self.places_for(key, named).ok_or_else(|| self.why_not_held(key))?;
-        for AttemptRef { lock, key } in &places {
+        let parts = self.parts_for(key, named).ok_or_else(|| self.why_not_held(key))?;
+        for AttemptRef { lock, key } in &parts {
             self.check_not_releasing(lock, key).map_err(|rejection| rejection.at(lock))?;
         }
-        if let Some(lost) = places.iter().find(|place| self.hold(place).is_none()) {
+        if let Some(lost) = parts.iter().find(|part| self.hold(part).is_none()) {
             return Err(self.why_not_held(&lost.key).at(&lost.lock));
         }
-        self.extend_all(&places, ttl);
-        self.granted_many(&places)
+        self.extend_all(&parts, ttl);
+        self.granted_many(&parts)
     }
 
-    pub(crate) fn extend_all(&mut self, places: &[AttemptRef], ttl: Option<Ttl>) {
-        for AttemptRef { lock, key } in places {
+    pub(crate) fn extend_all(&mut self, parts: &[AttemptRef], ttl: Option<Ttl>) {
+        for AttemptRef { lock, key } in parts {
             self.extend(lock, key, ttl, None);
         }
     }
 
     /// Frees the locks, or takes the attempt out of all queues.
     pub(crate) fn release_many(&mut self, key: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Outcome {
-        let Some(places) = self.places_for(key, named) else {
+        let Some(parts) = self.parts_for(key, named) else {
             self.released_before(key)?;
             self.forbid_restart(key);
             return Ok(CommandOutput::ReleasedMany { fences: Vec::new() });
         };
-        for place in &places {
-            let is_present = self.hold(place).is_some() || self.waiter(&place.lock, &place.key).is_some();
+        for part in &parts {
+            let is_present = self.hold(part).is_some() || self.waiter(&part.lock, &part.key).is_some();
             if !is_present {
-                self.released_before(&place.key).map_err(|rejection| rejection.at(&place.lock))?;
+                self.released_before(&part.key).map_err(|rejection| rejection.at(&part.lock))?;
             }
         }
-        let released = |place: &AttemptRef| {
-            self.forbid_restart(&place.key);
-            let fence = match self.release_place(&place.lock, &place.key) {
+        let released = |part: &AttemptRef| {
+            self.forbid_restart(&part.key);
+            let fence = match self.release_part(&part.lock, &part.key) {
                 Some(fence) => fence,
-                None => self.tombstones.get(&place.key, self.now).and_then(|tombstone| tombstone.fence()),
+                None => self.tombstones.get(&part.key, self.now).and_then(|tombstone| tombstone.fence()),
             };
-            (place.lock.clone(), fence)
+            (part.lock.clone(), fence)
         };
-        Ok(CommandOutput::ReleasedMany { fences: places.iter().map(released).collect() })
+        Ok(CommandOutput::ReleasedMany { fences: parts.iter().map(released).collect() })
     }
 
     /// Succeeds if the attempt was already released, which makes releases idempotent.
@@ -67,65 +67,65 @@ impl LockTable {
         }
     }
 
-    fn places_for(&self, key: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Option<Vec<AttemptRef>> {
+    fn parts_for(&self, key: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Option<Vec<AttemptRef>> {
         match named {
-            Some(places) => Some(places.iter().cloned().collect()),
+            Some(parts) => Some(parts.iter().cloned().collect()),
             None => self.places_of_many(key).map(<[AttemptRef]>::to_vec),
         }
     }
 
     /// Handles a client's disconnect for a multi-lock attempt. See [`LockTable::abandon`].
     pub(crate) fn abandon_many(&mut self, many: &MultiLock, origin: Origin) {
-        let first = &many.places[0];
+        let first = &many.parts[0];
         if self.hold(first).is_some() {
             if self.hold_mut(first).is_given_up_by(origin) {
-                for AttemptRef { lock, key } in &many.places {
+                for AttemptRef { lock, key } in &many.parts {
                     self.give_up(lock, key, Cause::Abandoned);
                 }
             }
             return;
         }
-        let is_last = |place: &AttemptRef| self.waiter_mut(place).origins.remove(origin);
-        if many.places.iter().map(is_last).fold(false, |is_last, too| is_last | too) {
+        let is_last = |part: &AttemptRef| self.waiter_mut(part).origins.remove(origin);
+        if many.parts.iter().map(is_last).fold(false, |is_last, too| is_last | too) {
             self.leave(first, Cause::Abandoned);
             self.grant_next(&first.lock);
         } else {
             // The remaining calls may all be at absent nodes.
-            many.places.iter().for_each(|place| self.grant_next(&place.lock));
+            many.parts.iter().for_each(|part| self.grant_next(&part.lock));
         }
     }
 
-    /// Takes back grants that were not delivered. The attempt resumes its places and its wait.
+    /// Takes back grants that were not delivered. The attempt resumes its queue positions and its wait.
     pub(crate) fn unclaim_many(&mut self, many: &MultiLock) {
-        let Some(Unclaimed { waiting, origins }) = self.hold_mut(&many.places[0]).take_unclaimed() else {
+        let Some(Unclaimed { waiting, origins }) = self.hold_mut(&many.parts[0]).take_unclaimed() else {
             return;
         };
         for origin in origins.iter() {
             self.cluster.nodes.mark_absent(origin, self.now);
         }
-        for place in &many.places {
+        for part in &many.parts {
             let hold =
-                self.lock_mut(&place.lock).and_then(|lock| lock.holders.remove(|hold| hold.key == place.key));
+                self.lock_mut(&part.lock).and_then(|lock| lock.holders.remove(|hold| hold.key == part.key));
             let hold = hold.expect("an unclaimed grant holds all its locks");
             let waiter = hold.to_waiter(waiting, origins.clone());
-            self.end_hold(&place.lock, hold, Cause::Unclaimed);
-            self.enqueue(&place.lock, waiter);
-            self.entry.grant_pending.push_back(place.lock.clone());
+            self.end_hold(&part.lock, hold, Cause::Unclaimed);
+            self.enqueue(&part.lock, waiter);
+            self.entry.grant_pending.push_back(part.lock.clone());
         }
         // In the meantime, the wait may have timed out, the cluster may have stopped owning a name, or a limit may have been
         // lowered.
         if waiting.until <= self.now {
-            self.leave(&many.places[0], Cause::WaitTimeout);
-        } else if many.places.iter().any(|place| self.check_owned(&place.lock).is_err()) {
-            self.leave(&many.places[0], Cause::WrongCluster);
-        } else if many.places.iter().any(|place| self.exceeds_limit(place)) {
-            self.leave(&many.places[0], Cause::LimitChanged);
+            self.leave(&many.parts[0], Cause::WaitTimeout);
+        } else if many.parts.iter().any(|part| self.check_owned(&part.lock).is_err()) {
+            self.leave(&many.parts[0], Cause::WrongCluster);
+        } else if many.parts.iter().any(|part| self.exceeds_limit(part)) {
+            self.leave(&many.parts[0], Cause::LimitChanged);
         }
     }
 
-    fn exceeds_limit(&self, place: &AttemptRef) -> bool {
-        let limit = self.limit_of(&place.lock);
-        let waiter = self.waiter(&place.lock, &place.key);
+    fn exceeds_limit(&self, part: &AttemptRef) -> bool {
+        let limit = self.limit_of(&part.lock);
+        let waiter = self.waiter(&part.lock, &part.key);
         waiter.zip(limit).is_some_and(|(waiter, limit)| waiter.share.permits() > limit)
     }
 }

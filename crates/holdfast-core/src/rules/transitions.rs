@@ -68,7 +68,7 @@ impl LockTable {
         let tombstone = Tombstone::new(cause, Some(hold.fence), self.now);
         if cause != Cause::Unclaimed {
             self.tombstones.insert(hold.key, tombstone.clone());
-            self.drop_place(&mut hold, tombstone);
+            self.drop_part(&mut hold, tombstone);
         }
         let what = EventKind::Ended { fence: hold.fence, cause, held_ms };
         self.emit_of_hold(name, &hold, None, what);

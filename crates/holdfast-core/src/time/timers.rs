@@ -120,8 +120,8 @@ impl Timers {
 
     fn remove(&mut self, at: TimerKey) -> Option<Timer> {
         let (begin, page) = self.page_mut(at);
-        let place = page.binary_search_by_key(&at, |timer| timer.at).ok()?;
-        let timer = page.remove(place);
+        let index = page.binary_search_by_key(&at, |timer| timer.at).ok()?;
+        let timer = page.remove(index);
         if page.len() <= PAGE_LEN / 4 && begin != FIRST_KEY {
             self.merge_page(begin);
         }

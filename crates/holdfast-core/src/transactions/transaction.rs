@@ -48,7 +48,8 @@ pub struct CallId {
 pub struct Author {
     /// The owner label for the locks that the transaction acquires.
     pub owner: Owner,
-    /// Identifies the client's connection in the cluster. It only decides whether a take ends as released or deleted.
+    /// Identifies the client's connection in the cluster. It only decides whether a Redis lock ends as released
+    /// or deleted.
     pub connection: u64,
 }
 

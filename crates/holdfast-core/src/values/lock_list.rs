@@ -107,17 +107,17 @@ impl<T> From<LockList<T>> for Vec<T> {
 mod tests {
     use super::*;
 
-    fn places(names: impl IntoIterator<Item = String>) -> Result<LockList<AttemptRef>, LockListError> {
-        let place =
+    fn attempts(names: impl IntoIterator<Item = String>) -> Result<LockList<AttemptRef>, LockListError> {
+        let attempt =
             |name: String| AttemptRef { lock: LockName::new(&name).unwrap(), key: AttemptKey([0; 16]) };
-        LockList::new(names.into_iter().map(place).collect())
+        LockList::new(names.into_iter().map(attempt).collect())
     }
 
     #[test]
     fn a_list_has_1_to_64_different_locks() {
-        assert_eq!(places([]), Err(LockListError::Len(0)));
-        assert_eq!(places((0..65).map(|n| n.to_string())), Err(LockListError::Len(65)));
-        assert_eq!(places(["a", "b", "a", "b"].map(String::from)), Err(LockListError::Twice(2)));
-        assert!(places((0..64).map(|n| n.to_string())).is_ok());
+        assert_eq!(attempts([]), Err(LockListError::Len(0)));
+        assert_eq!(attempts((0..65).map(|n| n.to_string())), Err(LockListError::Len(65)));
+        assert_eq!(attempts(["a", "b", "a", "b"].map(String::from)), Err(LockListError::Twice(2)));
+        assert!(attempts((0..64).map(|n| n.to_string())).is_ok());
     }
 }

@@ -66,7 +66,7 @@ impl LockTable {
             return Lookup::Held { fence: hold.fence, expires_in_ms, slots: hold.extras.slots.clone() };
         }
         let ticket = self.indexes.waits.ticket(key);
-        if let Some(ahead) = ticket.and_then(|ticket| lock?.place_of(ticket)) {
+        if let Some(ahead) = ticket.and_then(|ticket| lock?.position_of(ticket)) {
             return Lookup::Queued { place: ahead as u64 + 1 };
         }
         if let Some(tombstone) = self.tombstones.get(key, now) {

@@ -33,7 +33,7 @@ impl LockTable {
             && let Some(many) = self.many.of(key)
         {
             // The command specifies only the first lock, but the attempt leaves all its queues.
-            total += many.places[1..].iter().map(|place| self.work_of_leaving(&place.lock)).sum::<u64>();
+            total += many.parts[1..].iter().map(|part| self.work_of_leaving(&part.lock)).sum::<u64>();
         }
         total.max(work::WRITE)
     }
@@ -67,7 +67,7 @@ impl LockTable {
             },
             _ => {}
         }
-        single.into_iter().chain(many.into_iter().map(|place| &place.lock))
+        single.into_iter().chain(many.into_iter().map(|part| &part.lock))
     }
 
     pub(crate) fn session_named_by(&self, op: &Op) -> Option<SessionId> {

@@ -87,7 +87,7 @@ impl LockTable {
         self.keys.usage()
     }
 
-    /// Copies the takes in constant time.
+    /// Copies the Redis locks in constant time.
     pub fn redis_locks(&self) -> RedisLocks {
         self.keys.redis_locks()
     }

@@ -192,8 +192,8 @@ impl LockTable {
 
     /// The hold's remaining lease at the leader's time `now`, and its TTL, in milliseconds. `None` if the attempt does
     /// not hold the lock or uses a session's lease.
-    pub fn lease_left(&self, place: &AttemptRef, now: ClusterTime) -> Option<(u64, Ttl)> {
-        let own = self.hold(place)?.lease.own()?;
+    pub fn lease_left(&self, attempt: &AttemptRef, now: ClusterTime) -> Option<(u64, Ttl)> {
+        let own = self.hold(attempt)?.lease.own()?;
         Some((own.deadline.since(now.max(self.now)), own.ttl))
     }
 

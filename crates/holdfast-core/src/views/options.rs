@@ -64,7 +64,7 @@ impl LockTable {
     }
 
     fn other_locks_of(&self, key: &AttemptKey) -> Vec<LockName> {
-        let places = self.many.of(key).into_iter().flat_map(|many| &many.places);
-        places.filter(|place| place.key != *key).map(|place| place.lock.clone()).collect()
+        let parts = self.many.of(key).into_iter().flat_map(|many| &many.parts);
+        parts.filter(|part| part.key != *key).map(|part| part.lock.clone()).collect()
     }
 }

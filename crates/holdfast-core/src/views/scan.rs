@@ -354,7 +354,7 @@ impl LockScan {
             && (filter.finds(entry.name) || has_owner())
     }
 
-    /// Merges the locks, the takes and the counts of a range.
+    /// Merges the locks, the Redis locks and the counts of a range.
     fn range<'a>(&'a self, range: &'a NameRange, after: Option<&'a str>) -> impl Iterator<Item = Entry<'a>> {
         let from = match after {
             Some(after) if after >= range.start() => Bound::Excluded(after),

@@ -140,7 +140,7 @@ fn only_a_key_that_is_checked_and_then_created_is_a_redis_lock() {
         write(draft, "blind", set("a")).unwrap();
     });
     assert_eq!(story.names(), ["hash"]);
-    let [(_, event)] = &story.so_far().0[..] else { panic!("one take has one event") };
+    let [(_, event)] = &story.so_far().0[..] else { panic!("one Redis lock has one event") };
     assert!(matches!(event.what, EventKind::Acquired { expires_in_ms: 30_000, .. }));
 }
 

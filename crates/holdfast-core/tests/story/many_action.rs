@@ -85,19 +85,19 @@ impl ManyAction {
 
     /// The keys of the attempt at its locks.
     pub(crate) fn keys(&self) -> Vec<AttemptKey> {
-        self.places().into_iter().map(|place| place.key).collect()
+        self.parts().into_iter().map(|part| part.key).collect()
     }
 
     pub(crate) fn is_acquire(&self) -> bool {
         matches!(self.what, What::Acquire { .. })
     }
 
-    fn places(&self) -> Vec<AttemptRef> {
-        let place = |lock: &String| AttemptRef {
+    fn parts(&self) -> Vec<AttemptRef> {
+        let part = |lock: &String| AttemptRef {
             lock: LockName::new(lock).unwrap(),
             key: key_of(lock, self.who.name),
         };
-        self.locks.iter().map(place).collect()
+        self.locks.iter().map(part).collect()
     }
 
     /// The command, made by the call `origin`.
@@ -105,11 +105,11 @@ impl ManyAction {
         // No lock has such a name.
         let key = key_of("\n", self.who.name);
         let ttl = self.ttl_ms.map(|ms| Ttl::from_ms(ms).unwrap());
-        let named = (!self.locks.is_empty()).then(|| LockList::new(self.places()).unwrap());
+        let named = (!self.locks.is_empty()).then(|| LockList::new(self.parts()).unwrap());
         match &self.what {
             What::Acquire { wait_ms, shares } => {
-                let items = self.places().into_iter().zip(shares);
-                let items = items.map(|(place, share)| Item { place, share: *share }).collect();
+                let items = self.parts().into_iter().zip(shares);
+                let items = items.map(|(part, share)| Item { place: part, share: *share }).collect();
                 Op::AcquireMany(AcquireMany {
                     key,
                     items: LockList::new(items).unwrap(),

@@ -7,7 +7,7 @@ use crate::story::Story;
 fn found(story: &Story) -> [String; 3] {
     let found = story.table.token_search().run(|lock| key_of(lock.as_str(), ALICE.name));
     [found.holds, found.waits, found.ended]
-        .map(|places| places.iter().map(|place| place.lock.as_str()).collect())
+        .map(|attempts| attempts.iter().map(|attempt| attempt.lock.as_str()).collect())
 }
 
 #[test]

@@ -83,19 +83,19 @@ impl Model {
             return Err(Rejection::Deadlock { cycle: Vec::new() });
         }
         self.ends_of_many.retain(|end| (end.0, end.1) != (new.key, Cause::Abandoned) || self.version.0 < 2);
-        for Item { place, share } in new.items.iter() {
-            self.attempts.retain(|attempt| attempt.asked.key != place.key);
-            let is_used = self.is_used(&place.lock);
-            self.limits.retain(|(lock, _)| is_used || *lock != place.lock);
+        for Item { place: target, share } in new.items.iter() {
+            self.attempts.retain(|attempt| attempt.asked.key != target.key);
+            let is_used = self.is_used(&target.lock);
+            self.limits.retain(|(lock, _)| is_used || *lock != target.lock);
             if let (false, Some(limit)) = (is_used, share.limit()) {
-                self.limits.push((place.lock.clone(), limit));
+                self.limits.push((target.lock.clone(), limit));
             }
             self.numbers += 1;
             let origins =
-                if busy.is_some() || place == &new.items.first().place { vec![new.origin] } else { vec![] };
+                if busy.is_some() || target == &new.items.first().place { vec![new.origin] } else { vec![] };
             self.attempts.push(Attempt {
                 number: self.numbers,
-                asked: single(new, place),
+                asked: single(new, target),
                 share: *share,
                 many: Some(new.key),
                 session: None,
@@ -145,8 +145,8 @@ impl Model {
     }
 
     fn repeat_held_many(&mut self, new: &AcquireMany, known: &[usize]) -> Outcome {
-        for Item { place, share } in new.items.iter() {
-            let found = self.find(&place.key).map(|at| &self.attempts[at]);
+        for Item { place: target, share } in new.items.iter() {
+            let found = self.find(&target.key).map(|at| &self.attempts[at]);
             let why = match found.map(|attempt| (attempt, &attempt.state)) {
                 Some((attempt, State::Holds(hold))) if attempt.many == Some(new.key) => {
                     let is_ttl_known = [attempt.asked.ttl, hold.ttl].contains(&new.ttl);
@@ -157,7 +157,7 @@ impl Model {
                 _ => Some(Rejection::TokenConflict),
             };
             if let Some(why) = why {
-                return Err(at(&place.lock, why));
+                return Err(at(&target.lock, why));
             }
         }
         if !self.are_in_order(new, known) {
@@ -183,8 +183,8 @@ impl Model {
             if is_only_call {
                 self.attempts[first].origins.push(new.origin);
             }
-            let places: Vec<_> = new.items.iter().map(|item| item.place.clone()).collect();
-            return Ok(self.granted_many(&places));
+            let targets: Vec<_> = new.items.iter().map(|item| item.place.clone()).collect();
+            return Ok(self.granted_many(&targets));
         }
         if new.wait.ms() == 0 {
             self.end(first, Cause::WaitTimeout);
@@ -200,12 +200,12 @@ impl Model {
         Ok(CommandOutput::Queued { place: 1 + parts.iter().map(ahead).max().unwrap() })
     }
 
-    fn granted_many(&self, places: &[AttemptRef]) -> CommandOutput {
-        let holds = places.iter().map(|place| {
-            let State::Holds(hold) = &self.attempts[self.find_live(&place.key).unwrap()].state else {
+    fn granted_many(&self, targets: &[AttemptRef]) -> CommandOutput {
+        let holds = targets.iter().map(|target| {
+            let State::Holds(hold) = &self.attempts[self.find_live(&target.key).unwrap()].state else {
                 panic!("it is held")
             };
-            (place.lock.clone(), hold)
+            (target.lock.clone(), hold)
         });
         CommandOutput::GrantedMany(ManyGrant {
             fences: holds.clone().map(|(lock, hold)| (lock, Fence(hold.fence))).collect(),
@@ -220,13 +220,13 @@ impl Model {
     }
 
     /// The listed parts, or else all live parts. If there are none, the error says how the attempt ended.
-    fn target_places(
+    fn targets_of(
         &self,
         many: &AttemptKey,
         named: Option<Vec<AttemptRef>>,
     ) -> Result<Vec<AttemptRef>, Option<(Cause, Option<Fence>)>> {
-        if let Some(places) = named {
-            return Ok(places);
+        if let Some(targets) = named {
+            return Ok(targets);
         }
         let parts = self.live_parts(many);
         if parts.is_empty() {
@@ -234,11 +234,11 @@ impl Model {
             let end = ends.find(|(key, _, _, at)| key == many && at + TOMBSTONE_TTL_MS > self.now);
             return Err(end.map(|(_, cause, fence, _)| (*cause, *fence)));
         }
-        let place = |part: &usize| {
+        let target = |part: &usize| {
             let Acquire { lock, key, .. } = self.attempts[*part].asked.clone();
             AttemptRef { lock, key }
         };
-        Ok(parts.iter().map(place).collect())
+        Ok(parts.iter().map(target).collect())
     }
 
     pub(crate) fn renew_many(
@@ -251,31 +251,31 @@ impl Model {
             Some(_) => rejection_for(cause, fence),
             None => Rejection::NotHolder,
         };
-        let places = match self.target_places(many, named) {
-            Ok(places) => places,
+        let targets = match self.targets_of(many, named) {
+            Ok(targets) => targets,
             Err(end) => return Err(end.map_or(Rejection::NotHolder, |(cause, fence)| ended(cause, fence))),
         };
-        for place in &places {
-            self.check_not_releasing(&place.key).map_err(|why| at(&place.lock, why))?;
+        for target in &targets {
+            self.check_not_releasing(&target.key).map_err(|why| at(&target.lock, why))?;
         }
-        for place in &places {
-            match self.find(&place.key).map(|at| &self.attempts[at].state) {
+        for target in &targets {
+            match self.find(&target.key).map(|at| &self.attempts[at].state) {
                 Some(State::Holds(_)) => {}
                 Some(State::Ended { cause, fence, .. }) => {
-                    return Err(at(&place.lock, ended(*cause, *fence)));
+                    return Err(at(&target.lock, ended(*cause, *fence)));
                 }
-                _ => return Err(at(&place.lock, Rejection::NotHolder)),
+                _ => return Err(at(&target.lock, Rejection::NotHolder)),
             }
         }
-        for place in &places {
-            self.renew_at(self.find_live(&place.key).unwrap(), ttl);
+        for target in &targets {
+            self.renew_at(self.find_live(&target.key).unwrap(), ttl);
         }
-        Ok(self.granted_many(&places))
+        Ok(self.granted_many(&targets))
     }
 
     pub(crate) fn release_many(&mut self, many: &AttemptKey, named: Option<Vec<AttemptRef>>) -> Outcome {
-        let places = match self.target_places(many, named) {
-            Ok(places) => places,
+        let targets = match self.targets_of(many, named) {
+            Ok(targets) => targets,
             Err(Some((cause, fence))) if rejection_for(cause, fence) == Rejection::LeaseReleased => {
                 self.forbid_restart(many);
                 return Ok(CommandOutput::ReleasedMany { fences: Vec::new() });
@@ -284,43 +284,43 @@ impl Model {
                 return Err(end.map_or(Rejection::NotHolder, |(cause, fence)| rejection_for(cause, fence)));
             }
         };
-        for place in &places {
-            match self.find(&place.key).map(|at| &self.attempts[at].state) {
+        for target in &targets {
+            match self.find(&target.key).map(|at| &self.attempts[at].state) {
                 Some(State::Ended { cause, fence, .. })
                     if rejection_for(*cause, *fence) != Rejection::LeaseReleased =>
                 {
-                    return Err(at(&place.lock, rejection_for(*cause, *fence)));
+                    return Err(at(&target.lock, rejection_for(*cause, *fence)));
                 }
                 Some(_) => {}
-                None => return Err(at(&place.lock, Rejection::NotHolder)),
+                None => return Err(at(&target.lock, Rejection::NotHolder)),
             }
         }
         let mut fences = Vec::new();
-        for place in places {
-            self.forbid_restart(&place.key);
-            let fence = match self.attempt(&place.key).map(|attempt| &attempt.state) {
+        for target in targets {
+            self.forbid_restart(&target.key);
+            let fence = match self.attempt(&target.key).map(|attempt| &attempt.state) {
                 Some(State::Holds(hold)) => Some(Fence(hold.fence)),
                 Some(State::Ended { fence, .. }) => *fence,
                 Some(State::Waits { .. }) | None => None,
             };
-            if let Some(at) = self.find_live(&place.key) {
+            if let Some(at) = self.find_live(&target.key) {
                 if self.attempts[at].holds() {
                     self.release_hold(at, false);
                 } else {
                     self.end(at, Cause::Released);
                 }
             }
-            fences.push((place.lock, fence));
+            fences.push((target.lock, fence));
         }
         Ok(CommandOutput::ReleasedMany { fences })
     }
 }
 
 /// The single-lock request for one part of a multi-lock attempt.
-fn single(new: &AcquireMany, place: &AttemptRef) -> Acquire {
+fn single(new: &AcquireMany, target: &AttemptRef) -> Acquire {
     Acquire {
-        lock: place.lock.clone(),
-        key: place.key,
+        lock: target.lock.clone(),
+        key: target.key,
         owner: new.owner.clone(),
         ttl: new.ttl,
         wait: new.wait,

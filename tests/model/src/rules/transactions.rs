@@ -29,12 +29,12 @@ impl Transactions {
     /// Whether the transaction was committed. `None` if it is undecided and its node may still be waiting for it.
     fn decision(&self, id: &TransactionId) -> Option<bool> {
         let mut of_node = self.decided.iter().filter(|(other, _)| other.call.node == id.call.node);
-        let place = (id.call.boot, id.number);
-        if of_node.clone().any(|(other, _)| place < (other.call.boot, other.oldest_awaited)) {
+        let position = (id.call.boot, id.number);
+        if of_node.clone().any(|(other, _)| position < (other.call.boot, other.oldest_awaited)) {
             return Some(false);
         }
         of_node
-            .find(|(other, _)| (other.call.boot, other.number) == place)
+            .find(|(other, _)| (other.call.boot, other.number) == position)
             .map(|(_, is_committed)| *is_committed)
     }
 

@@ -199,12 +199,12 @@ impl ManyTarget {
         AttemptKey([200 + self.person as u8; 16])
     }
 
-    fn places(&self) -> Vec<AttemptRef> {
+    fn parts(&self) -> Vec<AttemptRef> {
         self.each().map(|who| AttemptRef { lock: who.lock(), key: who.key() }).collect()
     }
 
     fn named(&self, named: bool) -> Option<LockList<AttemptRef>> {
-        named.then(|| LockList::new(self.places()).unwrap())
+        named.then(|| LockList::new(self.parts()).unwrap())
     }
 
     fn acquire(&self, wait: usize, origin: Origin, conflict: usize) -> AcquireMany {

@@ -45,7 +45,7 @@ fn all_or(named: bool) -> &'static str {
 impl fmt::Display for Action {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let subject = |who: &Target| format!("{} {}", PEOPLE[who.person], LOCKS[who.lock]);
-        let place =
+        let request =
             |origin: &Origin| format!("node {} start {} call {}", origin.node, origin.boot, origin.call);
         match self {
             Self::Acquire { who, session, with_options, wait, origin, conflict } => {
@@ -66,7 +66,7 @@ impl fmt::Display for Action {
                     f,
                     "{} acquire ttl {ttl} wait {wait}{session}{options} at {}{conflict}",
                     subject(who),
-                    place(origin)
+                    request(origin)
                 )
             }
             Self::Renew { who, ttl: None } => write!(f, "{} renew", subject(who)),
@@ -75,7 +75,7 @@ impl fmt::Display for Action {
             Self::Release { who, done: true } => write!(f, "{} release, done", subject(who)),
             Self::Abandon { who, origin: None } => write!(f, "{} hangs up", subject(who)),
             Self::Abandon { who, origin: Some(origin) } => {
-                write!(f, "{} hangs up at {}", subject(who), place(origin))
+                write!(f, "{} hangs up at {}", subject(who), request(origin))
             }
             Self::Unclaim { lock, back: 0 } => write!(f, "unclaim the grant of {}", LOCKS[*lock]),
             Self::Unclaim { lock, back } => write!(f, "unclaim the {back}-last grant on {}", LOCKS[*lock]),
@@ -87,7 +87,7 @@ impl fmt::Display for Action {
             Self::HandOver { who, to } => write!(f, "{} hand over to {}", subject(who), owner(*to)),
             Self::AcquireMany { targets, wait, origin, conflict } => {
                 let conflict = ["", ", other owner", ", other TTL", "", ", other share"][*conflict];
-                write!(f, "{targets} acquire wait {} at {}{conflict}", WAITS[*wait], place(origin))
+                write!(f, "{targets} acquire wait {} at {}{conflict}", WAITS[*wait], request(origin))
             }
             Self::RenewMany { targets, named, ttl } => {
                 write!(f, "{targets} renew {} ttl {:?}", all_or(*named), ttl.map(|ttl| TTLS[ttl]))

@@ -105,13 +105,12 @@ impl Planned {
 }
 
 pub(super) fn transactions() -> impl Strategy<Value = Planned> {
-    let take =
+    let set_with_ttl =
         (0..2_u8, 1..900_u64).prop_map(|(value, ms)| Change::Set(Blob::new(&[value]), Expiry::AfterMs(ms)));
     let copy = (0..LOCKS.len()).prop_map(|lock| Change::CopyOf(Key::of_lock(&lock_name(lock))));
     let named_deadline =
         (1..900_u64).prop_map(|after_ms| Change::Expire(Expiry::At { after_ms, unix_ms: 7 }));
-    let changes =
-        prop_oneof![5 => take, 4 => Just(Change::Delete), 5 => change(), 2 => copy, 1 => named_deadline];
+    let changes = prop_oneof![5 => set_with_ttl, 4 => Just(Change::Delete), 5 => change(), 2 => copy, 1 => named_deadline];
     let write = (0..LOCKS.len(), changes)
         .prop_map(|(lock, change)| Effect::Write(Key::of_lock(&lock_name(lock)), change));
     let effect = prop_oneof![20 => write, 1 => Just(Effect::Flush(None))];
