@@ -2,13 +2,13 @@
 //!
 //! A failure prints the shrunk script and the results of table and model. `PROPTEST_CASES=100000` runs more cases.
 
-mod coincidences;
+mod differential;
 mod drafts;
+mod edge_cases;
 mod invariants;
 mod queries;
 mod replay;
 mod script;
-mod versus;
 
 use proptest::test_runner::Config;
 
@@ -29,7 +29,7 @@ proptest::proptest! {
     /// Outcomes, events and views are those of the model, and no invariant is ever broken.
     #[test]
     fn the_table_matches_the_naive_model(script in script::strategies::scripts()) {
-        versus::run(&script)?;
+        differential::run(&script)?;
     }
 
     /// The same log gives the same digest on every replica, with or without a snapshot in between.
