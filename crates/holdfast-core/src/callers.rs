@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use imbl::OrdMap;
 
 use crate::commands::outcome::Rejection;
+use crate::comparison::{Difference, compare_fields};
 use crate::values::caller::{CallerName, Quota, QuotaKind, Usage};
 use crate::values::owner::Owner;
 
@@ -60,5 +61,11 @@ impl Callers {
     pub(crate) fn may_hold(&self, owner: &Owner, more: usize) -> bool {
         let Some(caller) = owner.caller() else { return true };
         self.hold_limits.get(caller).is_none_or(|limit| self.usage(caller).holds + more as u64 <= *limit)
+    }
+
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        compare_fields! { self, rebuilt;
+            equal: usages, hold_limits, quota;
+        }
     }
 }

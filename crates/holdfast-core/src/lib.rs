@@ -16,6 +16,7 @@
 mod activity;
 mod callers;
 mod commands;
+mod comparison;
 mod events;
 mod format;
 pub mod keys;
@@ -36,6 +37,8 @@ pub use commands::outcome::{
     CommandOutput, Grant, HolderSummary, ManyGrant, Outcome, Rejection, SessionGrant,
 };
 pub use commands::typed as command;
+#[doc(hidden)]
+pub use comparison::Difference;
 pub use events::cause::Cause;
 pub use events::event::{Change, Event, EventKind, Intervention};
 pub use events::history::{EVENTS_KEPT, EventHistory};

@@ -57,7 +57,7 @@ pub struct LockTable {
 }
 
 /// What the table knows about its cluster.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClusterState {
     pub(crate) id: Option<ClusterId>,
     pub(crate) version: ClusterVersion,
@@ -72,7 +72,7 @@ pub(crate) struct ClusterState {
 }
 
 /// The last fence, ticket and event number that were handed out; 0 before the first.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counters {
     pub(crate) fence: u64,
     pub(crate) ticket: u64,

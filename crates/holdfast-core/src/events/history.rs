@@ -2,6 +2,7 @@
 
 use imbl::Vector;
 
+use crate::comparison::{Difference, compare_fields};
 use crate::events::event::{Event, EventKind};
 use crate::planted::{Bug, planted};
 use crate::values::ids::Fence;
@@ -90,5 +91,11 @@ impl EventHistory {
             EventKind::Acquired { fence, .. } => Some(fence),
             _ => None,
         })
+    }
+
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        compare_fields! { self, rebuilt;
+            equal: kept, seq;
+        }
     }
 }

@@ -11,6 +11,7 @@
 //! Released encodings never change: new state goes into new record types, which are only written once the
 //! cluster version allows them.
 
+mod derived_state;
 mod reader;
 mod restore;
 

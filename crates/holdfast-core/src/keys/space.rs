@@ -7,12 +7,14 @@ use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
+use crate::comparison::{Difference, compare_fields};
 use crate::keys::decisions::Decisions;
 use crate::keys::reservations::Reservations;
 use crate::time::epoch::Epoch;
 use crate::time::units::{ClusterTime, Ttl};
 use crate::transactions::entry::Entry;
 use crate::transactions::key::{Blob, DATABASES, Key};
+use crate::transactions::value::Value;
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
 use crate::values::text::{LockName, Metadata};
@@ -166,6 +168,17 @@ impl KeySpace {
     ) -> impl Iterator<Item = RedisLockView<'a>> {
         let from = (!self.redis_locks.is_empty()).then(|| self.redis_locks_from(name.as_str()));
         from.into_iter().flatten().take_while(|redis_lock| redis_lock.name == name.as_str())
+    }
+
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        for (live, rebuilt) in self.entries.values().zip(rebuilt.entries.values()) {
+            if let (Value::SortedSet(live), Value::SortedSet(rebuilt)) = (&live.value, &rebuilt.value) {
+                live.compare_with(rebuilt)?;
+            }
+        }
+        compare_fields! { self, rebuilt;
+            equal: entries, state, deadlines, redis_locks, lens, expiring, bytes, changes;
+        }
     }
 }
 

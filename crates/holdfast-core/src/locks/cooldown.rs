@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::outcome::Rejection;
+use crate::comparison::{Difference, compare_fields};
 use crate::time::units::ClusterTime;
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
@@ -71,5 +72,11 @@ impl CooldownTimers {
     pub(crate) fn restore(&mut self, name: &LockName, cooldown: &Cooldown) {
         self.delays.extend(cooldown.delayed_until.map(|until| (until, name.clone())));
         self.periods.extend(cooldown.done.as_ref().map(|done| (done.until, name.clone())));
+    }
+
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        compare_fields! { self, rebuilt;
+            equal: delays, periods;
+        }
     }
 }

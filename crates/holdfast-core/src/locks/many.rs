@@ -6,6 +6,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
+use crate::comparison::{Difference, compare_fields};
 use crate::locks::lock::Lock;
 use crate::values::ids::AttemptKey;
 use crate::values::lock_list::AttemptRef;
@@ -92,5 +93,11 @@ impl MultiLockIndex {
             self.records.remove(&whole);
         }
         Some((whole, first))
+    }
+
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        compare_fields! { self, rebuilt;
+            equal: records, of;
+        }
     }
 }

@@ -7,7 +7,7 @@ use crate::values::slots::Slots;
 use crate::values::text::LockName;
 
 /// The allocated slots of each semaphore.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Pools(BTreeMap<LockName, Pool>);
 
 impl Pools {
@@ -52,7 +52,7 @@ impl Pools {
 }
 
 /// The used ranges of one lock, as start and end. Adjacent ranges are merged.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Pool(BTreeMap<u32, u32>);
 
 impl Pool {

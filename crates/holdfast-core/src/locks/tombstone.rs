@@ -1,12 +1,14 @@
 //! Tombstones record how attempts and sessions ended, so that retries get a consistent response.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::fmt::Debug;
 use std::num::NonZeroU64;
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::outcome::Rejection;
+use crate::comparison::{Difference, compare, compare_fields};
 use crate::events::cause::Cause;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Fence};
@@ -155,5 +157,24 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
         let mut order: Vec<_> = by_key.iter().map(|(key, ended)| (ended.at(), *key)).collect();
         order.sort_unstable();
         Self { by_key, order: order.into() }
+    }
+
+    /// Allows the differences in `order` that [`Self::prune`] ignores: the order within one millisecond, and entries
+    /// whose tombstone was replaced or removed.
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference>
+    where
+        K: Debug,
+        V: Debug + PartialEq,
+    {
+        let order = |map: &Self| {
+            let is_current = |(at, key): &(ClusterTime, K)| map.by_key.get(key).map(V::at) == Some(*at);
+            let current: BTreeSet<_> = map.order.iter().copied().filter(is_current).collect();
+            (current, map.order.iter().is_sorted_by_key(|(at, _)| *at))
+        };
+        compare("order", &order(self), &order(rebuilt))?;
+        compare_fields! { self, rebuilt;
+            equal: by_key;
+            custom: order;
+        }
     }
 }

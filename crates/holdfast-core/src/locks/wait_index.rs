@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::comparison::{Difference, compare_fields};
 use crate::locks::hold::Hold;
 use crate::locks::many::MultiLockIndex;
 use crate::locks::waiter::Waiter;
@@ -87,5 +88,11 @@ impl Waits {
     ) -> impl Iterator<Item = AttemptKey> {
         let (first, end) = ((lock.clone(), Ticket(0)), (lock.clone(), ticket));
         self.for_many.range(first..end).map(|(_, key)| *key)
+    }
+
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        compare_fields! { self, rebuilt;
+            equal: by_key, by_party, for_many;
+        }
     }
 }

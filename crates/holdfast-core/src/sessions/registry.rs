@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use imbl::OrdMap;
 
+use crate::comparison::{Difference, compare_fields};
 use crate::locks::lock::Lock;
 use crate::locks::tombstone::TombstoneMap;
 use crate::sessions::session::{EndedSession, ForcedHold, Session};
@@ -16,7 +17,7 @@ use crate::values::text::LockName;
 pub const FORCED_REPORTED_MAX: usize = 1_000;
 
 /// The holds and waits of one session. Derived: not part of a snapshot.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Contents {
     pub(crate) holds: BTreeMap<Ticket, LockName>,
     pub(crate) waits: BTreeMap<Ticket, LockName>,
@@ -163,5 +164,12 @@ impl Sessions {
             list.insert(ticket, name.clone());
             !is_known
         })
+    }
+
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        compare_fields! { self, rebuilt;
+            equal: live, forced, by_key, contents;
+            nested: ended;
+        }
     }
 }

@@ -35,7 +35,7 @@ impl Timestamped for EndedSession {
 }
 
 /// A hold of a session that an operator has ended.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ForcedHold {
     pub(crate) lock: LockName,
     pub(crate) fence: Fence,

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::comparison::{Difference, compare, compare_fields};
 use crate::time::units::ClusterTime;
 use crate::values::ids::{SessionId, Ticket};
 use crate::values::text::LockName;
@@ -27,7 +28,7 @@ pub(crate) struct Timers {
     len: usize,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Timer {
     at: TimerKey,
     /// None for a session. Session ids and tickets share one counter.
@@ -136,6 +137,16 @@ impl Timers {
         if page.is_empty() || page.len() + before.len() <= PAGE_LEN / 2 {
             before.append(page);
             self.pages.remove(&begin);
+        }
+    }
+
+    /// The same deadlines may be divided into pages differently.
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        let deadlines = |timers: &Self| Vec::from_iter(timers.pages.values().flatten().cloned());
+        compare("pages", &deadlines(self), &deadlines(rebuilt))?;
+        compare_fields! { self, rebuilt;
+            equal: len;
+            custom: pages;
         }
     }
 }

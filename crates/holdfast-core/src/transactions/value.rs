@@ -7,6 +7,7 @@ use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Serialize};
 use triomphe::Arc;
 
+use crate::comparison::{Difference, compare, compare_fields};
 use crate::transactions::key::Blob;
 use crate::transactions::ranked::Ranked;
 
@@ -137,6 +138,16 @@ impl SortedSet {
         let Some(score) = self.scores.remove(member) else { return false };
         self.order.remove(&(score, member.clone()));
         true
+    }
+
+    /// Unlike `==`, this also compares the derived order. The shape of its tree may differ.
+    pub(crate) fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
+        let members = |set: &Self| Vec::from_iter(set.order.range(0..usize::MAX).cloned());
+        compare("order", &members(self), &members(rebuilt))?;
+        compare_fields! { self, rebuilt;
+            equal: scores;
+            custom: order;
+        }
     }
 }
 

@@ -59,3 +59,10 @@ fn raising_the_version_to_6_makes_replicas_agree_about_an_earlier_retry() {
 fn version_5_assigns_the_same_fences_as_its_releases() {
     assert_eq!(fences_without_carol(&mut after_a_retry(ClusterVersion::FIFTH)), [4, 2, 3]);
 }
+
+#[test]
+fn the_check_of_derived_state_finds_the_stale_index_of_version_5() {
+    let check = |version| after_a_retry(version).table.check_derived_state().map_err(|found| found.field);
+    assert_eq!(check(ClusterVersion::FIFTH), Err("head_blocked"));
+    assert_eq!(check(ClusterVersion::SIXTH), Ok(()));
+}

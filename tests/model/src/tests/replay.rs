@@ -1,4 +1,5 @@
 //! Compares three replicas: one applies batches directly, one replays the encoded log, and one restores a snapshot.
+//! After each entry, the first replica's derived state must also equal what a restore would rebuild.
 
 use holdfast_core::{
     Batch, BatchEncoder, ClusterVersion, CommandOutput, EncodedOp, LockTable, Outcome, SnapshotReader,
@@ -24,6 +25,11 @@ pub(crate) fn run(script: &Script, expiries_max: u64) -> Result<(), TestCaseErro
             number,
             applied.outcomes
         );
+        if first.version() >= ClusterVersion::CONSISTENT_GRANT_ORDER {
+            first
+                .check_derived_state()
+                .map_err(|found| TestCaseError::fail(format!("step {number}: {found}")))?;
+        }
 
         let again = replayed.apply_with_bound(&through_bytes(&batch)?, expiries_max);
         prop_assert_eq!(&again.outcomes, &applied.outcomes);
