@@ -157,7 +157,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has diverged from its cluster"
-          description: "The leader is missing entries that this node has committed, so disks were rolled back or copied, and fencing tokens may repeat. Stop the clients and any copies, keep all data directories, and follow the rollback runbook: docs/operate/backup.md#recover-from-a-disk-rollback"
+          description: "The leader is missing entries that this node has committed, so disks were rolled back or copied, and fencing tokens may repeat. Stop the clients and any copies, keep all data directories, and follow the rollback runbook: docs/operate/disk-rollbacks.md#recover-from-a-disk-rollback"
           runbook: docs/operate/alerts.md#holdfastdiverged
       - alert: HoldfastTwoLeaders
         expr: >-

@@ -8,7 +8,7 @@ use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, eventually};
 use crate::cluster::startup::node_on_new_addresses;
 use crate::storage::backups::{json_output, run};
 
-const RUNBOOK: &str = "docs/operate/backup.md#recover-from-a-disk-rollback";
+const RUNBOOK: &str = "docs/operate/disk-rollbacks.md#recover-from-a-disk-rollback";
 
 /// Copies a running node's data directory at one instant.
 fn snapshot(cluster: &Cluster, id: u64) -> PathBuf {

@@ -12,14 +12,14 @@ pub(crate) enum DirectoryRefusal {
     #[error(
         "{0}. Keep this data directory for now. First find and stop any copies of the nodes, such as booted disk snapshots. \
          If no working node has the data, run `holdfast recover` on the newest directory. Only when the cluster works without this one, \
-         empty it and replace the node. See docs/operate/backup.md#recover-from-a-refused-data-directory"
+         empty it and replace the node. See docs/operate/disk-rollbacks.md#recover-from-a-refused-data-directory"
     )]
     ByMember(String),
     /// The leader is missing entries that this node has committed. The node keeps running, only to report that.
     #[error(
         "{DIVERGED}{0}. Disks were rolled back to a snapshot, or copies of the nodes are running. The node has stopped serving \
          and voting. Stop the clients and any copies, keep all data directories, and follow the rollback runbook: \
-         docs/operate/backup.md#recover-from-a-disk-rollback"
+         docs/operate/disk-rollbacks.md#recover-from-a-disk-rollback"
     )]
     Diverged(String),
 }
