@@ -122,6 +122,22 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 12m
         exp_samples: [{labels: '{alertname="HoldfastNotServing"}', value: 1}]
+  - interval: 1m # HoldfastReplicasDiffer
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="replicas"}', values: '0x9 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 9m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="HoldfastReplicasDiffer"}', value: 1}]
+  - interval: 1m # HoldfastReplicasDiffer
+    input_series:
+      - {series: 'holdfast_replica_mismatches_total{job="holdfast",instance="n1"}', values: '0x9 1x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 26m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 10m
+        exp_samples: [{labels: '{alertname="HoldfastReplicasDiffer"}', value: 1}]
   - interval: 1m # HoldfastTwoLeaders
     input_series:
       - {series: 'holdfast_is_leader{job="holdfast",instance="n1"}', values: '1x30'}

@@ -159,6 +159,16 @@ groups:
           summary: "{{ $labels.instance }} has diverged from its cluster"
           description: "The leader is missing entries that this node has committed, so disks were rolled back or copied, and fencing tokens may repeat. Stop the clients and any copies, keep all data directories, and follow the rollback runbook: docs/operate/disk-rollbacks.md#recover-from-a-disk-rollback"
           runbook: docs/operate/alerts.md#holdfastdiverged
+      - alert: HoldfastReplicasDiffer
+        # The counter keeps the alert firing for a mismatch that a later match has cleared.
+        expr: >-
+          max by (job) (holdfast_warning{about="replicas"}) == 1
+          or max by (job) (increase(holdfast_replica_mismatches_total[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The nodes of {{ $labels.job }} disagree about their locks"
+          description: "Two nodes had different lock tables at the same log index, so a lock can have two holders. Do not restart any node. Stop the clients, and follow docs/operate/replica-mismatch.md"
+          runbook: docs/operate/alerts.md#holdfastreplicasdiffer
       - alert: HoldfastTwoLeaders
         expr: >-
           sum by (job) (holdfast_is_leader) > 1

@@ -11,6 +11,7 @@ mod poison;
 mod prefixes;
 mod quorum;
 mod recovery;
+mod replica_mismatch;
 mod restart;
 mod rollbacks;
 mod standby;

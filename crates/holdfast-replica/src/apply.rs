@@ -1,5 +1,6 @@
 //! Consumers of applied log entries: waiters, claims, counters and the lock history.
 
+pub(crate) mod checkpoints;
 pub(crate) mod claims;
 pub(crate) mod effects;
 pub(crate) mod history_recorder;

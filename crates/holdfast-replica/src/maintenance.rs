@@ -1,6 +1,7 @@
-//! Background tasks that run on every node: snapshots, log purges, disk checks and elections.
+//! Background tasks that run on every node: snapshots, log purges, disk checks, elections and replica comparison.
 
 pub(crate) mod background;
+pub(crate) mod comparison;
 pub(crate) mod elections;
 pub(crate) mod faulty_leader;
 pub(crate) mod leader_probe;

@@ -23,6 +23,7 @@ pub(crate) mod replica;
 pub(crate) mod status;
 pub(crate) mod watch;
 
+pub use crate::maintenance::comparison::ComparisonStatus;
 pub use crate::network::messages::Vitals;
 pub use crate::propose::error::{CallFailure, RequestError};
 pub use access::AccessApplied;

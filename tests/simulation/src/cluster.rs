@@ -217,6 +217,7 @@ impl World {
                     every: Duration::from_millis(tuning.housekeeping_ms),
                     snapshot_log_bytes_min: tuning.snapshot_log_bytes,
                     log_kept_bytes: tuning.log_kept_bytes,
+                    compare_every: Duration::from_secs(3),
                 },
                 on_applied: Some(on_applied),
                 client_url: format!("http://node-{node}"),

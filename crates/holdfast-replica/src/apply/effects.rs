@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_core::keys::KeyChange;
 use holdfast_core::{AccessPolicy, ClusterTime, ClusterVersion, Event, LockTable};
 
+use crate::apply::checkpoints::Checkpoints;
 use crate::apply::claims::Claims;
 use crate::apply::key_feed::{KeyFeed, KeyProgress};
 use crate::apply::lock_counters::LockCounters;
@@ -30,6 +31,7 @@ pub(crate) struct Effects {
     pub(crate) claims: Claims,
     pub(crate) counters: LockCounters,
     pub(crate) keys: KeyProgress,
+    pub(crate) checkpoints: Checkpoints,
     pub(crate) progress: Watched<Progress>,
     /// The term of the last applied entry, and [`Progress::reopens`].
     pub(crate) term_and_fence_advance: Watched<(u64, bool)>,
@@ -48,6 +50,7 @@ impl Effects {
             claims,
             counters,
             keys: KeyProgress::default(),
+            checkpoints: Checkpoints::default(),
             progress: Watched::new(Progress::default()),
             term_and_fence_advance: Watched::new((0, false)),
             schedule: Watched::new(Schedule::default()),
@@ -115,6 +118,7 @@ impl ApplyListener for Effects {
         }
         self.waiters.notify_all(position, &events, table);
         self.keys.advance(position.term, table, KeyFeed::Changes(keys));
+        self.checkpoints.note_entry(position.index, self.progress.get().now, table);
         self.advance(position, table);
     }
 

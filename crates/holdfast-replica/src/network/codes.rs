@@ -16,7 +16,7 @@ pub(super) fn lane_from_number(number: u8) -> Option<PeerLane> {
 }
 
 pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
-    const KINDS: [CallKind; 15] = [
+    const KINDS: [CallKind; 16] = [
         CallKind::Append,
         CallKind::Vote,
         CallKind::PreVote,
@@ -32,6 +32,7 @@ pub(super) fn kind_from_number(number: u8) -> Option<CallKind> {
         CallKind::PeerQuery,
         CallKind::WallClock,
         CallKind::RaftState,
+        CallKind::Digests,
     ];
     KINDS.into_iter().find(|kind| *kind as u8 == number)
 }

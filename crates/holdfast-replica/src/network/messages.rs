@@ -1,9 +1,11 @@
 //! The bodies of peer requests and responses, other than Raft's own messages.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use holdfast_core::{
-    ClusterTime, CommandOutput, EncodedOp, Fence, LockName, Outcome, Slots, StorageId, VersionRange,
-    format_ms,
+    ClusterId, ClusterTime, CommandOutput, EncodedOp, Fence, LockName, Outcome, Slots, StorageId,
+    VersionRange, format_ms,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -67,6 +69,14 @@ pub(crate) struct RaftState {
     pub(crate) last_index: u64,
     /// The node has no working leader, can reach the caller, and would vote for it if the caller's log is up to date.
     pub(crate) would_vote: bool,
+}
+
+/// The most recent hashes of a node's lock table.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Digests {
+    pub(crate) cluster: Option<ClusterId>,
+    /// Each digest, by the log index at which it was taken.
+    pub(crate) by_index: BTreeMap<u64, u64>,
 }
 
 /// A node's status report.
@@ -284,6 +294,12 @@ mod tests {
     fn a_raft_state_keeps_its_bytes() {
         let state = RaftState { term: 3, leads: true, last_index: 69, would_vote: false };
         assert_eq!(encode(&state), [3, 1, 69, 0][..]);
+    }
+
+    #[test]
+    fn digests_keep_their_bytes() {
+        let digests = Digests { cluster: Some(ClusterId(9)), by_index: BTreeMap::from([(5, 70), (6, 80)]) };
+        assert_eq!(encode(&digests), [1, 9, 2, 5, 70, 6, 80][..]);
     }
 
     #[test]

@@ -46,6 +46,7 @@ checks! {
     Leader             "leader"              Unready  Unsafe Some("HoldfastNotReady");
     Recovery           "recovery"            Unready  Unsafe Some("HoldfastNotReady");
     OtherClusters      "other_clusters"      Degraded Unsafe Some("HoldfastSplitBrain");
+    Replicas           "replicas"            Degraded Unsafe Some("HoldfastReplicasDiffer");
     DiskHangs          "disk_hangs"          Degraded Unsafe Some("HoldfastDiskHangs");
     CertificateFiles   "certificate_files"   Degraded Unsafe Some("HoldfastCertificateReloadFails");
     CertificateExpired "certificate_expired" Degraded Unsafe Some("HoldfastCertificateNearlyExpired");

@@ -14,6 +14,7 @@ use crate::leader::clock::LeaderClock;
 use crate::leader::leader_transfer::LeaderTransfer;
 use crate::leader::reports::Reports;
 use crate::maintenance::background::Housekeeper;
+use crate::maintenance::comparison::Comparison;
 use crate::maintenance::elections::Elections;
 use crate::membership::boots::BootTracker;
 use crate::membership::bootstrap::Bootstrap;
@@ -63,6 +64,7 @@ pub(crate) struct Components<R: Runtime> {
     pub(crate) election: Arc<Elections<R>>,
     pub(crate) other_clusters: Arc<OtherClusters<R>>,
     pub(crate) housekeeper: Arc<Housekeeper<R>>,
+    pub(crate) comparison: Arc<Comparison<R>>,
     pub(crate) peer_stats: Arc<PeerStats>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) tasks: Tasks<R>,

@@ -280,6 +280,7 @@ impl<R: Runtime> PeerService for SharedService<R> {
                 CallKind::Vote => service.vote(from, body).await,
                 CallKind::PreVote => service.pre_vote(from, body).await,
                 CallKind::RaftState => service.raft_state(from).await,
+                CallKind::Digests => messages::encode(&service.inner.comparison.digests()),
                 CallKind::TransferLeader => service.transfer_leader(body).await,
                 CallKind::SnapshotChunk => service.snapshot_chunk(from, body).await,
                 CallKind::Propose => service.propose(from, body).await,

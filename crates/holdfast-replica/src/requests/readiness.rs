@@ -148,6 +148,7 @@ impl<R: Runtime> Components<R> {
         let others = self.other_clusters.reasons();
         let stalled = self.reports.describe_stalled();
         Warning::of([
+            (CheckKind::Replicas, self.comparison.warning()),
             (CheckKind::DiskHangs, self.hanging_disk()),
             (CheckKind::Syncs, self.slow_syncs()),
             (CheckKind::Disk, self.low_space()),

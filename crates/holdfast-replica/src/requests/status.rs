@@ -10,6 +10,7 @@ use openraft::rt::WatchReceiver;
 
 use crate::apply::lock_counters::PrefixMetrics;
 use crate::apply::metric_prefixes::MetricPrefixes;
+use crate::maintenance::comparison::ComparisonStatus;
 use crate::network::{PeerCounters, PeerStats};
 use crate::raft::leadership::elected;
 use crate::raft::types::LogId;
@@ -95,6 +96,8 @@ pub struct NodeStatus {
     pub node_store_stopped: bool,
     /// The offset of this node's wall clock from the leader's, if known.
     pub wall_clock_ahead_ms: Option<i64>,
+    /// The results of comparing this node's lock table with those of the other members.
+    pub comparison: ComparisonStatus,
     /// Lag of each follower in entries, if this node leads.
     pub follower_lag: BTreeMap<NodeId, u64>,
     /// Leader only: the time since each follower's last reply, or since the election.
@@ -141,6 +144,7 @@ impl<R: Runtime> Replica<R> {
         let leader_silence = inner.consensus.leadership.silence();
         let (follower_silence, snapshot_age) = (inner.reports.follower_silence(), inner.snapshot_age());
         let wall_clock_ahead_ms = inner.clock.wall_clock_ahead_ms();
+        let comparison = inner.comparison.status();
         let own_store = inner.storage.node_store.health();
         let (locks_held, waiters, sessions, last_fence) = inner.consensus.machine.read(|state| {
             let (held, waiting) = state.table.counts();
@@ -197,6 +201,7 @@ impl<R: Runtime> Replica<R> {
             node_stores_set_aside: own_store.set_aside,
             node_store_stopped: own_store.stopped,
             wall_clock_ahead_ms,
+            comparison,
             follower_silence,
             peers: inner.peer_counters(&members),
             peer_stats: inner.peer_stats.clone(),

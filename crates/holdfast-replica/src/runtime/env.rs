@@ -70,7 +70,7 @@ pub type DiskDone = Box<dyn FnOnce(io::Result<()>) + Send>;
 pub trait Disk: Send + Sync + 'static {
     /// Runs the steps in order and then calls `done`. The first error ends the job.
     fn submit(&self, lane: DiskLane, ops: Vec<DiskOp>, done: DiskDone);
-    /// Runs a job that blocks on the file system. A real disk runs it on another thread.
+    /// Runs a job that blocks on the file system, or computes for a long time. A real disk runs it on another thread.
     fn offload(&self, job: Box<dyn FnOnce() + Send>) {
         job();
     }
@@ -168,6 +168,8 @@ pub enum CallKind {
     WallClock = 24,
     /// Asks for the term, the role and the end of the log. Versions up to 0.5.0 respond with a failure.
     RaftState = 25,
+    /// Asks for recent digests of the lock table. Versions up to 0.7.0 respond with a failure.
+    Digests = 26,
 }
 
 /// Why a call to a peer failed.

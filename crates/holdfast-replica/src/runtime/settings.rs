@@ -22,7 +22,7 @@ impl Default for Timing {
     }
 }
 
-/// Thresholds for snapshots and log purges.
+/// Intervals and thresholds for snapshots, log purges and replica comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Housekeeping {
     /// The interval of the periodic checks.
@@ -31,11 +31,18 @@ pub struct Housekeeping {
     pub snapshot_log_bytes_min: u64,
     /// Log bytes that a purge keeps for lagging followers.
     pub log_kept_bytes: u64,
+    /// The period of the replica comparison, in cluster time. It must be the same on all nodes.
+    pub compare_every: Duration,
 }
 
 impl Default for Housekeeping {
     fn default() -> Self {
         // The snapshot threshold exceeds one segment, so that each snapshot frees at least one.
-        Self { every: Duration::from_millis(500), snapshot_log_bytes_min: 20 << 20, log_kept_bytes: 16 << 20 }
+        Self {
+            every: Duration::from_millis(500),
+            snapshot_log_bytes_min: 20 << 20,
+            log_kept_bytes: 16 << 20,
+            compare_every: Duration::from_secs(60),
+        }
     }
 }

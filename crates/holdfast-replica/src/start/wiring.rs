@@ -20,6 +20,7 @@ use crate::leader::reports::Reports;
 use crate::leader::stalled_followers::FollowerProgress;
 use crate::leader::{heartbeats, waiter_liveness};
 use crate::maintenance::background::Housekeeper;
+use crate::maintenance::comparison::Comparison;
 use crate::maintenance::elections::Elections;
 use crate::maintenance::{faulty_leader, leader_probe};
 use crate::membership::boots::{BootTracker, LeadersLogs};
@@ -299,6 +300,15 @@ async fn assemble<R: Runtime>(
         members: members.clone(),
         housekeeping: parts.housekeeping,
     });
+    let comparison = Arc::new(Comparison {
+        node: node.clone(),
+        consensus: consensus.clone(),
+        effects: effects.clone(),
+        transport: transport.clone(),
+        disk: disk.clone(),
+        period: parts.housekeeping.compare_every,
+        ledger: Mutex::default(),
+    });
     Components {
         node,
         storage,
@@ -318,6 +328,7 @@ async fn assemble<R: Runtime>(
         election,
         other_clusters,
         housekeeper,
+        comparison,
         peer_stats: parts.peer_stats.clone(),
         metrics,
         tasks,
@@ -356,6 +367,8 @@ fn start_tasks<R: Runtime>(
     let task = history_recorder::run(consensus.machine.clone(), storage.clone(), node.wall_clock);
     tasks.start_finite("history", task);
     tasks.start_graceful("housekeeping", components.housekeeper.clone().run(tasks.closing()));
+    tasks.start("digests", components.comparison.clone().hash_states());
+    tasks.start("comparison", components.comparison.clone().poll_peers());
     tasks.start("preferred leader", components.transfer.clone().follow_priorities());
     tasks.start("read ahead", components.read_ahead.clone().run());
     tasks.start_finite("registration", components.clone().complete_start(parts.directory.identity));

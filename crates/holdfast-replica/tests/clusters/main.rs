@@ -9,6 +9,7 @@
 mod access;
 mod alone;
 mod calls;
+mod comparison;
 mod distance;
 mod forwarding;
 mod in_memory;

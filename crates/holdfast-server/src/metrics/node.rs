@@ -26,6 +26,7 @@ impl Collector for NodeMetrics {
         self.encode_health(&mut out)?;
         self.encode_consensus(&mut out)?;
         self.encode_followers(&mut out)?;
+        self.encode_comparison(&mut out)?;
         self.encode_peers(&mut out)?;
         self.encode_log(&mut out)?;
         self.encode_snapshots(&mut out)?;
@@ -92,6 +93,16 @@ impl NodeMetrics {
             silences.iter().map(|(node, silence)| ([("node", node.as_str())], silence.as_secs_f64()));
         let help = "Time since a follower last responded, in seconds; reported only by the leader.";
         out.gauges("holdfast_follower_last_contact_seconds", help, silences)
+    }
+
+    fn encode_comparison(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
+        let comparison = &self.status.comparison;
+        let help = "Comparisons in which another member had a different lock table at the same log index.";
+        out.counter("holdfast_replica_mismatches", help, comparison.mismatches)?;
+        let ages: Vec<_> = comparison.ages.iter().map(|(node, age)| (node.to_string(), *age)).collect();
+        let ages = ages.iter().map(|(node, age)| ([("node", node.as_str())], age.as_secs_f64()));
+        let help = "Time since this node's lock table was last compared with another member's, in seconds.";
+        out.gauges("holdfast_replica_comparison_age_seconds", help, ages)
     }
 
     fn encode_peers(&self, out: &mut MetricWriter<'_>) -> fmt::Result {
