@@ -34,6 +34,7 @@ x-environment: &environment
   # The file says `tls = "only"`, or "both" for a cluster that once ran without certificates. The variable overrides it.
   HOLDFAST_CONFIG: /etc/holdfast/certs/holdfast.toml
   HOLDFAST_TLS: ${HOLDFAST_TLS:-}
+  HOLDFAST_MAX_CLUSTER_VERSION: ${HOLDFAST_MAX_CLUSTER_VERSION:-}
 
 # Only these services see the CA's key.
 x-certs: &certs

@@ -17,6 +17,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use holdfast_core::ClusterVersion;
 use holdfast_service::node::{MetricPrefixes, PoisonEntry, Promotion, Timing};
 use holdfast_service::redis::upstream::UpstreamConfig;
 pub use holdfast_service::{AuditConfig, AuditLevel, BackupPlan};
@@ -94,6 +95,8 @@ pub struct ServeConfig {
     pub promotion: Promotion,
     /// The leader transfers leadership to a voter with a higher priority.
     pub leader_priority: i32,
+    /// This node keeps the cluster from being founded at, or raised to, a higher version.
+    pub max_cluster_version: Option<ClusterVersion>,
     /// The heartbeat interval and election timeouts.
     pub timing: Timing,
     /// The log output format.

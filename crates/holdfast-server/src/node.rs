@@ -150,6 +150,7 @@ impl Node {
             mode,
             promotion: config.promotion,
             leader_priority: config.leader_priority,
+            max_cluster_version: config.max_cluster_version,
             announced,
             timing: config.timing,
             version: version.into(),

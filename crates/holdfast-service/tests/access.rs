@@ -54,6 +54,7 @@ impl Node {
             tls: None,
             skip_entries: Vec::new(),
             leader_priority: 0,
+            max_cluster_version: None,
         };
         let node = Self { service: Service::open(options, audit.unwrap()).await.unwrap(), directory };
         node.service.ready().await;

@@ -22,6 +22,10 @@ replicas: 3
 nodeIds: {}
 # Leader priority by pod ordinal. For example, {"2": -1} for a pod in a distant zone that should vote but not lead.
 leaderPriorities: {}
+# Keeps the cluster version from being raised above this number, so that you can still roll back an upgrade. Set it to the
+# `version` that `holdfast cluster status` shows before you upgrade. 0 means no cap. WARNING: a cap below 6 keeps a bug that can
+# grant a lock twice. See docs/operate/upgrades.md#hold-back-the-cluster-version.
+maxClusterVersion: 0
 
 # A Job that makes Helm wait until the cluster is available, after each installation and upgrade.
 readyHook:

@@ -45,6 +45,14 @@ class Values(NamespaceTest):
         dashboard = self.get("configmap", "holdfast-dashboard")["data"]["holdfast.json"]
         self.assertEqual(dashboard, (ROOT / "monitoring/dashboard.json").read_text())
 
+    def test_the_cap_on_the_cluster_version_is_a_variable_that_older_releases_ignore(self):
+        for cap, expected in [(6, ["6"]), (0, [])]:
+            self.helm(f"maxClusterVersion={cap}")
+            (container,) = self.get("statefulset", "holdfast")["spec"]["template"]["spec"]["containers"]
+            values = [entry["value"] for entry in container["env"] if entry["name"] == "HOLDFAST_MAX_CLUSTER_VERSION"]
+            self.assertEqual(values, expected)
+            self.assertNotIn("max_cluster_version", str(self.files()))
+
     def test_certificates_come_from_a_given_issuer_or_secret(self):
         self.helm("tls.certManager.enabled=true,tls.certManager.issuerRef.name=ours,tls.nodeSecret=mine")
         self.assertEqual(self.get("issuers")["items"], [])

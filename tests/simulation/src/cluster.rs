@@ -213,6 +213,7 @@ impl World {
                 peer_stats: Arc::default(),
                 timing: Timing::default(),
                 leader_priority,
+                max_cluster_version: None,
                 housekeeping: Housekeeping {
                     every: Duration::from_millis(tuning.housekeeping_ms),
                     snapshot_log_bytes_min: tuning.snapshot_log_bytes,

@@ -38,6 +38,7 @@ async fn replica_of(cluster: &Cluster, id: u64) -> NodeReplica {
         tls: None,
         skip_entries: Vec::new(),
         leader_priority: 0,
+        max_cluster_version: None,
     };
     start::open(options).await.unwrap()
 }

@@ -52,6 +52,7 @@ impl<R: Runtime> Reports<R> {
             storage: self.node.storage,
             heard_ms: self.heard_ms(),
             supported_versions: self.node.supported_versions,
+            max_cluster_version: self.node.max_cluster_version,
             disk_health: Some(self.disk_health()),
             stalled: self.followers.stalled(),
             plain_callers: self.peer_stats.plain_callers.list(),

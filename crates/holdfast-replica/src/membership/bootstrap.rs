@@ -73,7 +73,7 @@ pub(crate) struct Introduction {
     caller_stored_index: Option<u64>,
     /// The last boot of each member.
     pub(crate) last_boots: BTreeMap<NodeId, KnownPeer>,
-    /// The newest cluster version that its binary supports.
+    /// The newest cluster version at which it would found a cluster.
     newest: ClusterVersion,
 }
 
@@ -298,7 +298,7 @@ impl<R: Runtime> Bootstrap<R> {
         let findings = join_all(others.iter().map(|peer| self.check_founder(peer))).await;
         let (mut directories, mut obstacles) =
             (BTreeMap::from([(self.node.id, self.node.storage)]), Vec::new());
-        let mut version = self.node.supported_versions.newest;
+        let mut version = self.node.highest_version();
         for (peer, finding) in others.iter().zip(findings) {
             match finding {
                 Finding::Ready(storage, newest) => {
@@ -490,7 +490,7 @@ impl<R: Runtime> Bootstrap<R> {
         let progress = self.effects.progress.get();
         let cluster = progress.cluster;
         Introduction {
-            newest: self.node.supported_versions.newest,
+            newest: self.node.highest_version(),
             storage: self.node.storage,
             cluster,
             ancestors: self.storage.lineage.get().ancestors,

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use holdfast_core::{
-    ClusterId, ClusterTime, CommandOutput, EncodedOp, Fence, LockName, Outcome, Slots, StorageId,
-    VersionRange, format_ms,
+    ClusterId, ClusterTime, ClusterVersion, CommandOutput, EncodedOp, Fence, LockName, Outcome, Slots,
+    StorageId, VersionRange, format_ms,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -107,6 +107,9 @@ pub(crate) struct NodeReport {
     /// Encoded after `vitals`.
     #[serde(skip)]
     pub(crate) candidacy: Option<Candidacy>,
+    /// The operator's cap on the cluster version. Encoded after `candidacy`.
+    #[serde(skip)]
+    pub(crate) max_cluster_version: Option<ClusterVersion>,
 }
 
 /// The part of a status report that is used to choose the preferred leader.
@@ -159,8 +162,14 @@ impl NodeReport {
     pub(crate) fn encode(&self) -> Bytes {
         let Some(disk_health) = &self.disk_health else { return encode(self) };
         let lists = match (self.stalled.is_empty(), self.plain_callers.is_empty()) {
-            _ if self.vitals.is_some() || self.candidacy.is_some() => {
-                encode(&(&self.stalled, &self.plain_callers, &self.vitals, self.candidacy))
+            _ if self.vitals.is_some() || self.candidacy.is_some() || self.max_cluster_version.is_some() => {
+                encode(&(
+                    &self.stalled,
+                    &self.plain_callers,
+                    &self.vitals,
+                    self.candidacy,
+                    self.max_cluster_version,
+                ))
             }
             (true, true) => Bytes::new(),
             (false, true) => encode(&self.stalled),
@@ -177,8 +186,17 @@ impl NodeReport {
         let (stalled, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         let (plain_callers, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         let (vitals, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-        let candidacy = decode(rest).unwrap_or_default();
-        Some(Self { disk_health: Some(disk_health), stalled, plain_callers, vitals, candidacy, ..report })
+        let (candidacy, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let max_cluster_version = decode(rest).unwrap_or_default();
+        Some(Self {
+            disk_health: Some(disk_health),
+            stalled,
+            plain_callers,
+            vitals,
+            candidacy,
+            max_cluster_version,
+            ..report
+        })
     }
 }
 
@@ -318,6 +336,7 @@ mod tests {
             plain_callers: Vec::new(),
             vitals: None,
             candidacy: None,
+            max_cluster_version: None,
         };
         let disk_health = Some(DiskHealth { is_stuck: true, sync_us: 200_000 });
         let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
@@ -328,6 +347,9 @@ mod tests {
         let new = NodeReport { disk_health, stalled, plain_callers, vitals, candidacy, ..old.clone() };
         assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
         assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
+        let capped = NodeReport { max_cluster_version: Some(ClusterVersion(6)), ..new.clone() };
+        let bytes = capped.encode();
+        assert_eq!(NodeReport::decode(&bytes), Some(capped));
         assert_eq!(NodeReport::decode(&new.encode()), Some(new));
         assert_eq!(NodeReport::decode(&[0xff]), None);
     }

@@ -9,7 +9,7 @@ use openraft::rt::WatchReceiver;
 use openraft_rt::Instant as _;
 
 use crate::leader::changes::Upgrade;
-use crate::membership::versions;
+use crate::membership::versions::{self, MemberVersions};
 use crate::network::PlainCaller;
 use crate::network::messages::{NodeReport, Stalled, Vitals};
 use crate::raft::leadership::Leader;
@@ -153,7 +153,8 @@ impl<R: Runtime> Replica<R> {
             members: &members,
         });
         let cluster = inner.effects.progress.get().cluster;
-        let ranges: Vec<_> = members.iter().map(|member| (member.id, member.supported_versions)).collect();
+        let reported = reports.iter().map(|report| report.as_ref().map(MemberVersions::of));
+        let ranges: Vec<_> = members.iter().map(|member| member.id).zip(reported).collect();
         ClusterStatus {
             cluster_id: cluster.map(|id| id.to_string()),
             node_id: inner.node.id,

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::AtomicBool;
 
-use holdfast_core::{StorageId, VersionRange};
+use holdfast_core::{ClusterVersion, StorageId, VersionRange};
 
 use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::NodeId;
@@ -20,6 +20,8 @@ pub(crate) struct LocalNode {
     pub(crate) version: String,
     /// The cluster versions that this binary supports.
     pub(crate) supported_versions: VersionRange,
+    /// The operator's cap on the cluster version. The node still works in a cluster that is above it.
+    pub(crate) max_cluster_version: Option<ClusterVersion>,
     pub(crate) timing: Timing,
     pub(crate) leader_priority: i32,
     /// Unix time in milliseconds. For display only.
@@ -41,6 +43,12 @@ pub(crate) struct LocalNode {
 }
 
 impl LocalNode {
+    /// The highest version that this node lets the cluster be founded at, or raised to.
+    pub(crate) fn highest_version(&self) -> ClusterVersion {
+        let newest = self.supported_versions.newest;
+        self.max_cluster_version.map_or(newest, |cap| cap.min(newest))
+    }
+
     /// Stops the node. The first reason is kept.
     pub(crate) fn fail(&self, why: impl Into<String>) {
         self.failure.change(|failure| failure.is_none() && failure.replace(why.into()).is_none());

@@ -224,6 +224,7 @@ pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRan
         directory: open(disk, supported_versions).await.unwrap(),
         skip_entries: Vec::new(),
         leader_priority: 0,
+        max_cluster_version: None,
         transport: Arc::new(NoPeers),
         lost_peers: tokio::sync::broadcast::channel(1).1,
         initial_cluster: BTreeMap::new(),
@@ -404,6 +405,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         plain_callers: Vec::new(),
         vitals: None,
         candidacy: None,
+        max_cluster_version: None,
     };
     let addr = || "127.0.0.1:7204".to_owned();
     let storage = StorageId(STORAGE);

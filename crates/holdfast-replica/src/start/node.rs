@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::future::BoxFuture;
-use holdfast_core::VersionRange;
+use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_tls::NodeTls;
 use openraft_rt_tokio::TokioRuntime;
 
@@ -59,6 +59,8 @@ pub struct NodeOptions {
     pub promotion: Promotion,
     /// The leader transfers leadership to a voter with a higher priority.
     pub leader_priority: i32,
+    /// This node keeps the cluster from being founded at, or raised to, a higher version.
+    pub max_cluster_version: Option<ClusterVersion>,
     /// The peer address, if it is known for certain. It replaces a different one in the membership.
     pub announced: Option<String>,
     /// Raft's timeouts.
@@ -112,6 +114,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
         peer_stats: peering.stats(),
         timing: options.timing,
         leader_priority: options.leader_priority,
+        max_cluster_version: options.max_cluster_version,
         housekeeping: Housekeeping::default(),
         on_applied: None,
         skip_entries: options.skip_entries,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock};
 
-use holdfast_core::{Op, StorageId};
+use holdfast_core::{ClusterVersion, Op, StorageId};
 use openraft_rt::Instant as _;
 use tokio::sync::{Semaphore, broadcast, mpsc};
 
@@ -75,6 +75,8 @@ pub struct ReplicaParts {
     pub timing: Timing,
     /// The leader transfers leadership to a voter with a higher priority.
     pub leader_priority: i32,
+    /// This node keeps the cluster from being founded at, or raised to, a higher version.
+    pub max_cluster_version: Option<ClusterVersion>,
     /// Thresholds for snapshots and log purges.
     pub housekeeping: Housekeeping,
     /// An optional observer of state changes.
@@ -126,6 +128,7 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         supported_versions: *supported_versions,
         timing: parts.timing,
         leader_priority: parts.leader_priority,
+        max_cluster_version: parts.max_cluster_version,
         wall_clock: parts.wall_clock,
         has_recovered: Watched::new(false),
         is_registered: false.into(),

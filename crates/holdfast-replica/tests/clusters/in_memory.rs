@@ -86,6 +86,7 @@ pub(crate) async fn cluster_with(voters: u64, versions: &[VersionRange], limits:
             },
             skip_entries: Vec::new(),
             leader_priority: 0,
+            max_cluster_version: None,
             on_applied: None,
             client_url: String::new(),
             version: "test".into(),

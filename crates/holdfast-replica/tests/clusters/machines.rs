@@ -1,9 +1,10 @@
 //! Replicas in one process, each with a data directory and an address that outlive it.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
 
-use holdfast_core::VersionRange;
+use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::leader::Promotion;
 use holdfast_replica::runtime::Timing;
 use holdfast_replica::start::{self, NodeOptions, NodeReplica, OpenError, StartMode};
@@ -14,12 +15,14 @@ pub(crate) struct Machines {
     pub(crate) members: Vec<(u64, SocketAddr)>,
     /// Whether a node's address replaces a different one in the membership.
     pub(crate) announces: bool,
+    /// The nodes that start with a cap on the cluster version.
+    pub(crate) caps: BTreeMap<u64, ClusterVersion>,
 }
 
 impl Machines {
     pub(crate) fn of(count: u64) -> Self {
         let members = (1..=count).map(|id| (id, test_support::reserve_port(Ipv4Addr::LOCALHOST))).collect();
-        Self { directory: tempfile::tempdir().unwrap(), members, announces: false }
+        Self { directory: tempfile::tempdir().unwrap(), members, announces: false, caps: BTreeMap::new() }
     }
 
     pub(crate) fn data_dir(&self, id: u64) -> PathBuf {
@@ -77,6 +80,7 @@ impl Machines {
             metric_prefixes: Default::default(),
             skip_entries: Vec::new(),
             leader_priority: 0,
+            max_cluster_version: self.caps.get(&id).copied(),
             tls: None,
             node_id: id,
             data_dir: self.data_dir(id),

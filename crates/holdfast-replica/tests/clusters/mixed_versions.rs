@@ -143,6 +143,33 @@ async fn an_old_learner_blocks_the_upgrade_and_cannot_join_after_it() {
     stop(vec![first, learner]).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cap_holds_back_a_new_cluster_but_keeps_no_node_out_of_an_upgraded_one() {
+    let mut machines = Machines::of(4);
+    let joiner = machines.members.pop().unwrap();
+    machines.caps.insert(3, ClusterVersion(1));
+    let mut nodes = machines.start_all_with(NEW).await;
+    eventually("the status names the capped node", async || {
+        (waits_for(&nodes[0]).await == ["node 3 holds the version back (max_cluster_version is 1)"])
+            .then_some(())
+    })
+    .await;
+    assert_eq!(nodes.iter().map(version).collect::<Vec<_>>(), [1, 1, 1]);
+
+    machines.caps.clear();
+    machines.restart(&mut nodes, 2, NEW).await;
+    upgraded(&nodes).await;
+
+    machines.caps.extend([(3, ClusterVersion(1)), (4, ClusterVersion(1))]);
+    machines.restart(&mut nodes, 2, NEW).await;
+    machines.members.push(joiner);
+    nodes.push(machines.start_as(4, NEW, StartMode::Join).await.unwrap());
+    let request = Joiner { node: 4, addr: joiner.1.to_string(), storage: nodes[3].storage() };
+    eventually("the capped node joins", async || nodes[0].join(request.clone()).await.ok()).await;
+    upgraded(&nodes).await;
+    stop(nodes).await;
+}
+
 /// The node learns the new version from its peers, not from its data directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_old_node_that_missed_the_upgrade_stops_with_a_remedy() {

@@ -33,6 +33,8 @@ pub struct ServeOptions {
     pub learner: Option<bool>,
     /// The leader transfers leadership to a voter with a higher priority.
     pub leader_priority: Option<i32>,
+    /// This node keeps the cluster from being founded at, or raised to, a higher version.
+    pub max_cluster_version: Option<u16>,
     /// Duration between two heartbeats of a leader.
     pub heartbeat_interval: Option<String>,
     /// How long a leader may be silent before a follower starts an election.
@@ -127,6 +129,7 @@ impl ServeOptions {
             join: given(self.join).or(fallback.join),
             learner: self.learner.or(fallback.learner),
             leader_priority: self.leader_priority.or(fallback.leader_priority),
+            max_cluster_version: self.max_cluster_version.or(fallback.max_cluster_version),
             heartbeat_interval: given(self.heartbeat_interval).or(fallback.heartbeat_interval),
             election_timeout: given(self.election_timeout).or(fallback.election_timeout),
             election_timeout_max: given(self.election_timeout_max).or(fallback.election_timeout_max),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use holdfast_core::ClusterVersion;
 use holdfast_service::node::{MetricPrefixes, PoisonEntry, Promotion, Timing};
 
 use super::address::{check_host_port, parse_base_url, parse_initial_cluster};
@@ -73,6 +74,7 @@ impl ServeOptions {
             join: join.into_iter().map(|url| upgrade_url(url, tls.as_ref())).collect(),
             promotion: if self.learner == Some(true) { Promotion::Never } else { Promotion::WhenCaughtUp },
             leader_priority: self.leader_priority.unwrap_or_default(),
+            max_cluster_version: max_cluster_version(self.max_cluster_version)?,
             timing: timing(self.heartbeat_interval, self.election_timeout, self.election_timeout_max)?,
             log_format: log_format(self.log_format)?,
             log_level: given(self.log_level).unwrap_or_else(|| LOG_LEVEL_DEFAULT.into()),
@@ -212,6 +214,17 @@ fn idle_timeout(text: Option<String>) -> Result<Duration, ConfigError> {
     Ok(Duration::from_millis(ms))
 }
 
+/// A cap above the supported versions is valid, so that a node still starts after a downgrade.
+fn max_cluster_version(cap: Option<u16>) -> Result<Option<ClusterVersion>, ConfigError> {
+    if cap == Some(0) {
+        return Err(ConfigError::new(
+            "max_cluster_version",
+            "must be at least 1: to remove the cap, unset it",
+        ));
+    }
+    Ok(cap.map(ClusterVersion))
+}
+
 fn skip_entries(text: Option<String>) -> Result<Vec<PoisonEntry>, ConfigError> {
     let text = given(text).unwrap_or_default();
     let entries = text.split(',').map(str::trim).filter(|entry| !entry.is_empty());
@@ -303,6 +316,15 @@ mod tests {
         for list in ["a,", "a,a", "other", "a\tb"] {
             assert_eq!(refused(options(list)).key, "metrics_prefixes", "{list}");
         }
+    }
+
+    #[test]
+    fn the_cap_on_the_cluster_version_is_unset_or_any_version() {
+        let options = |cap| ServeOptions { max_cluster_version: cap, ..required() };
+        for cap in [None, Some(1), Some(999)] {
+            assert_eq!(options(cap).resolve().unwrap().max_cluster_version, cap.map(ClusterVersion));
+        }
+        assert_eq!(refused(options(Some(0))).key, "max_cluster_version");
     }
 
     #[test]

@@ -76,6 +76,10 @@ spec:
             - {name: HOLDFAST_TLS, value: {{ .Values.tls.mode }}}
             {{- end }}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
+            {{- with int .Values.maxClusterVersion }}
+            # Older releases ignore this variable, but would reject the key in the configuration file.
+            - {name: HOLDFAST_MAX_CLUSTER_VERSION, value: {{ quote . }}}
+            {{- end }}
             {{- range $port, $number := omit (include "holdfast.clientPorts" . | fromYaml) "client" }}
             - {name: HOLDFAST_{{ upper $port }}_LISTEN, value: "[::]:{{ $number }}"}
             {{- end }}

@@ -85,6 +85,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         join: args.join,
         learner: args.learner.then_some(true),
         leader_priority: args.leader_priority,
+        max_cluster_version: args.max_cluster_version,
         heartbeat_interval: args.heartbeat_interval,
         election_timeout: args.election_timeout,
         election_timeout_max: args.election_timeout_max,

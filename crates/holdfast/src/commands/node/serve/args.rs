@@ -181,6 +181,10 @@ pub(crate) struct ServeArgs {
     /// The leader transfers leadership to a healthy voter with a higher priority; negative values are allowed [default: 0]
     #[arg(long, env = "HOLDFAST_LEADER_PRIORITY", value_name = "N", allow_negative_numbers = true, help_heading = RAFT)]
     pub(crate) leader_priority: Option<i32>,
+    /// Do not raise the cluster version above N, so that you can still downgrade. Set it through the
+    /// environment variable, because older releases reject the flag and the key
+    #[arg(long, env = "HOLDFAST_MAX_CLUSTER_VERSION", value_name = "N", help_heading = RAFT)]
+    pub(crate) max_cluster_version: Option<u16>,
     /// The time between a leader's heartbeats, 10ms to 10s [default: 60ms]
     #[arg(long, env = "HOLDFAST_HEARTBEAT_INTERVAL", value_name = "DURATION", help_heading = RAFT)]
     pub(crate) heartbeat_interval: Option<String>,
