@@ -147,6 +147,16 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 13m
         exp_samples: [{labels: '{alertname="HoldfastTwoLeaders"}', value: 1}]
+  - interval: 1m # HoldfastTwoVoters
+    input_series:
+      - {series: 'holdfast_voters{job="holdfast",instance="n1"}', values: '3x9 2x60'}
+      - {series: 'holdfast_voters{job="holdfast",instance="n3"}', values: '3x70'}
+      - {series: 'holdfast_ready{job="holdfast",instance="n1"}', values: '1x70'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 39m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 41m
+        exp_samples: [{labels: '{alertname="HoldfastTwoVoters"}', value: 1}]
   - interval: 1m # HoldfastLeaderChanges
     input_series:
       - {series: 'holdfast_leader_changes_total{job="holdfast",instance="n1"}', values: '1x20 2+1x20'}

@@ -180,6 +180,15 @@ groups:
           summary: "Two nodes of {{ $labels.job }} claim to be the leader"
           description: "One of them is not ready, most likely because of a network partition. Check the network between the nodes' peer ports."
           runbook: docs/operate/alerts.md#holdfasttwoleaders
+      - alert: HoldfastTwoVoters
+        # A node that is not ready may have an outdated member list. The delay leaves time to replace a node.
+        expr: max by (job) (holdfast_voters and on (job, instance) holdfast_ready == 1) == 2
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Cluster {{ $labels.job }} has only two voters"
+          description: "The cluster is unavailable if either voter fails or restarts. Add a third voter."
+          runbook: docs/operate/alerts.md#holdfasttwovoters
       - alert: HoldfastLeaderChanges
         expr: max by (job) (increase(holdfast_leader_changes_total[15m])) > 4
         labels: {severity: warning}

@@ -6,6 +6,7 @@ mod leading;
 mod load;
 mod moving;
 mod removal;
+mod warnings;
 
 use holdfast_tests::{Cluster, ClusterView, Node, PATIENCE, Reply, Response, eventually};
 use serde_json::json;

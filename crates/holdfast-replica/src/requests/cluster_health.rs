@@ -53,7 +53,8 @@ impl ClusterHealth {
     pub(super) fn of(seen: &Observations<'_>) -> Self {
         let mut reasons = seen.quorum_problems();
         let mut restart_blockers = reasons.clone();
-        let mut hints = seen.unknown_checks();
+        let mut hints = Vec::from_iter(seen.two_voters());
+        hints.extend(seen.unknown_checks());
         for kind in CheckKind::ALL {
             let found = seen.describe(*kind);
             if kind.restart() == Restart::Unsafe {
@@ -108,6 +109,13 @@ impl Observations<'_> {
             ));
         }
         reasons
+    }
+
+    /// Only a hint, because every replacement of a node passes through this state, and scripts wait there for `ok`.
+    fn two_voters(&self) -> Option<String> {
+        (self.members.iter().filter(|member| member.voter).count() == 2).then(|| {
+            "the cluster has only two voters, so it is unavailable if either one fails or restarts. Add a third voter".into()
+        })
     }
 
     /// The messages for one check. Empty if it passes on all members.
@@ -209,6 +217,18 @@ mod tests {
             health_if_fails("memory", &[1, 2, 3]).reasons,
             ["node 1 (also node 2, node 3): it is broken"]
         );
+    }
+
+    #[test]
+    fn exactly_two_voters_cause_a_hint_and_nothing_else() {
+        for voters in 1..=4 {
+            let member =
+                |id| Member { id, role: Some(Role::Follower), voter: id <= voters, ..Member::default() };
+            let members = [1, 2, 3, 4].map(member);
+            let health = ClusterHealth::of(&Observations { members: &members, ..Observations::default() });
+            assert_eq!(health.hints.len(), usize::from(voters == 2), "{voters} voters");
+            assert!(health.status == HealthStatus::Ok && health.restart_blockers.is_empty());
+        }
     }
 
     #[test]

@@ -23,6 +23,8 @@ const DEGRADED: &str = "degraded";
 const DOWN: &str = "down";
 /// The timeout for each other node if the first one knows no leader.
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a successful removal waits for the status that its warning needs.
+const COUNT_VOTERS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval of progress messages.
 const REPORT_EVERY: Duration = Duration::from_secs(2);
@@ -182,6 +184,12 @@ fn remove(args: RemoveMemberArgs) -> Result<(), Failure> {
         }
     };
     let call = with_progress(call, format!("waiting for the removal of node {id}"));
+    let mut voters = None;
+    let call = async {
+        let removed = call.await?;
+        voters = voters_without(&client, id).await;
+        Ok(removed)
+    };
     api::call(call, &args.output, print::member_removed)?.map_err(|error| match &error {
         CallError::Unanswered(unanswered)
             if unanswered.may_have_happened && outage::may_lack_quorum(unanswered) =>
@@ -189,7 +197,20 @@ fn remove(args: RemoveMemberArgs) -> Result<(), Failure> {
             unfinished(id, unanswered)
         }
         _ => with_quorum_advice(&error),
-    })
+    })?;
+    if voters == Some(2) {
+        note(
+            "warning: the cluster has only two voters, so it is unavailable if either one fails or restarts. Add a third \
+             voter with holdfast serve --join",
+        );
+    }
+    Ok(())
+}
+
+/// Counts the remaining voters, if the status is available. The responding node may still list the removed member.
+async fn voters_without(client: &Client, removed: u64) -> Option<usize> {
+    let status = tokio::time::timeout(COUNT_VOTERS_TIMEOUT, client.cluster()).await.ok()?.ok()?;
+    Some(status.value.members.iter().filter(|member| member.voter && member.id != removed).count())
 }
 
 /// Explains that a removal that has started stays pending until enough voters respond.
