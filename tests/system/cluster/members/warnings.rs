@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use holdfast_tests::{Cluster, holdfast};
+use holdfast_tests::{Cluster, Setup, holdfast};
 
 use super::sees;
 
@@ -34,4 +34,24 @@ async fn two_voters_cause_warnings_but_stop_no_command() {
     // The failing command ends the script at its first restart.
     let (_, out, err) = run(Command::new(ROLLING_RESTART).args(["--command", "false"]), client.url());
     assert!(out.contains("restarting node") && err.contains(WARNING), "{out}{err}");
+}
+
+#[tokio::test]
+async fn a_rolling_restart_fails_with_a_reason_if_it_can_restart_nothing() {
+    let never_started = Setup::nodes(1).make();
+    for (args, expected, why) in [
+        (&["--command", "true", "--patience", "0"][..], 1, "its status cannot be read"),
+        (&["--command", "true", "--patience", "2m"], 64, "must be a number of seconds"),
+        (&["--command", " "], 64, "usage:"),
+        (&["--kubernetes", "scaled-to-zero"], 1, "has no pods"),
+    ] {
+        let mut script = Command::new(ROLLING_RESTART);
+        script
+            .args(args)
+            .env("HOLDFAST_TIMEOUT", "200ms")
+            .env("BASH_FUNC_kubectl%%", "() { echo default 0; }");
+        let (status, out, err) = run(&mut script, never_started.client(1).url());
+        assert_eq!((status, out.as_str()), (Some(expected), ""), "{args:?}: {err}");
+        assert!(err.contains(why) && !err.contains("Traceback"), "{args:?}: {err}");
+    }
 }
