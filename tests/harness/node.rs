@@ -143,7 +143,11 @@ impl Node {
         self.spawn(Command::new(holdfast()).env(name, value));
     }
 
-    fn spawn(&self, command: &mut Command) {
+    /// Starts the node with this command's binary and environment.
+    ///
+    /// # Panics
+    /// If it cannot be started, or runs already.
+    pub fn spawn(&self, command: &mut Command) {
         let mut child = self.child();
         assert!(child.is_none(), "node {} runs already", self.id);
         command.arg("serve");

@@ -5,23 +5,30 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_client::Client;
 use holdfast_tests::{
-    Attempt, Cluster, LoopbackHost, Node, PATIENCE, RedisConnection, Setup, eventually, holdfast,
+    Attempt, Cluster, LoopbackHost, Node, PATIENCE, RedisConnection, Setup, eventually, holdfast, let_pass,
 };
 use serde_json::{Value, json};
-use tokio::sync::watch;
+use tokio::sync::{RwLock, watch};
 use tokio::task::JoinHandle;
 
 use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
 use crate::security::tls::{Certs, https, shows};
 
+const LATEST_RELEASE: &str = "holdfast-d9f1218";
+/// The newest cluster version that it supports.
+const LATEST_RELEASE_VERSION: u64 = 6;
+
 /// Clients of the library that lock and unlock until they are told to stop, and one that holds a lock all the time.
 struct Load {
     stop: watch::Sender<bool>,
+    /// A write lock pauses the clients.
+    running: Arc<RwLock<()>>,
     calls: Vec<JoinHandle<u32>>,
     held: holdfast_client::Guard,
 }
@@ -32,11 +39,13 @@ impl Load {
         let client = || Client::builder().endpoints(urls.clone()).build().unwrap();
         let held = client().lock("kept").ttl(Duration::from_secs(30)).acquire().await.unwrap();
         let (stop, stopped) = watch::channel(false);
+        let running = Arc::new(RwLock::new(()));
         let calls = ["one", "another"].map(|name| {
-            let (client, stopped) = (client(), stopped.clone());
+            let (client, stopped, running) = (client(), stopped.clone(), running.clone());
             tokio::spawn(async move {
                 let mut done = 0;
                 while !*stopped.borrow() {
+                    let _running = running.read().await;
                     let mut guard = client.lock(name).acquire().await.expect("no call fails");
                     guard.release().await.expect("no call fails");
                     done += 1;
@@ -44,7 +53,13 @@ impl Load {
                 done
             })
         });
-        Self { stop, calls: calls.into(), held }
+        Self { stop, running, calls: calls.into(), held }
+    }
+
+    /// Pauses the clients, and compares `/debug/digest`. Releases up to 0.7.0 take no part in the periodic comparison.
+    async fn compare_replicas(&self, cluster: &Cluster) {
+        let _paused = self.running.write().await;
+        cluster.equal_digests(&cluster.ids()).await;
     }
 
     async fn stop(mut self) {
@@ -125,8 +140,48 @@ async fn a_rolling_upgrade_from_version_5_fails_no_call_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
-async fn a_rolling_upgrade_from_the_latest_release_fails_no_call_under_load() {
+async fn a_rolling_upgrade_from_version_5_of_release_0_6_fails_no_call_under_load() {
     rolling_upgrade("holdfast-2fc52f9", 5).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_the_latest_release_fails_no_call_under_load() {
+    rolling_upgrade(LATEST_RELEASE, LATEST_RELEASE_VERSION).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_capped_cluster_is_fully_upgraded_and_downgraded_under_load() {
+    let (released, cluster) = (released_program(LATEST_RELEASE), Setup::nodes(3).make());
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    cluster.ready().await;
+    let (load, cap) = (Load::start(&cluster).await, LATEST_RELEASE_VERSION);
+    let restart_capped = async |program: &Path| {
+        for node in cluster.nodes() {
+            assert!(node.terminate().await.success());
+            node.spawn(Command::new(program).env("HOLDFAST_MAX_CLUSTER_VERSION", cap.to_string()));
+            node.ready(PATIENCE).await;
+            load.compare_replicas(&cluster).await;
+        }
+    };
+
+    restart_capped(&holdfast()).await;
+    assert!(newest_version(&cluster, 3).await > cap);
+    let_pass(Duration::from_millis(1_500)).await; // Without a cap, the version is raised within a second.
+    eventually(PATIENCE, "the status names the nodes that hold the version back", async || {
+        let text = shown(&cluster, 1);
+        cluster
+            .ids()
+            .iter()
+            .all(|id| text.contains(&format!("node {id} holds the version back")))
+            .then_some(())
+    })
+    .await;
+
+    restart_capped(&released).await;
+    all_are_at(&cluster, cap).await;
+    load.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -279,6 +334,7 @@ async fn rolling_upgrade(program: &str, from: u64) {
 
     for id in [1, 2] {
         restart(cluster.node(id), &next).await;
+        load.compare_replicas(&cluster).await;
     }
     let to = newest_version(&cluster, 1).await;
     assert!(to > from, "the program under test supports no version above {from}");
@@ -310,6 +366,7 @@ async fn rolling_upgrade(program: &str, from: u64) {
 
     // A downgrade is possible until the last node is upgraded.
     restart(cluster.node(2), &released).await;
+    load.compare_replicas(&cluster).await;
     restart(cluster.node(2), &next).await;
 
     restart(cluster.node(3), &next).await;
