@@ -3,6 +3,7 @@
 use tokio::process::Command;
 
 use crate::fake::{Fake, Reply, agree};
+use crate::jobs::Jobs;
 use crate::processes::{Notes, agreeing, lock, signal, state, status, until};
 use crate::pty::Pty;
 
@@ -95,4 +96,17 @@ async fn sigstop_of_the_command_does_not_stop_its_supervisor() {
     std::fs::write(notes.path("end"), "").unwrap();
     signal(keeper, libc::SIGCONT);
     assert_eq!(status(child).await, 0);
+}
+
+#[tokio::test]
+async fn the_calling_script_keeps_its_terminal_if_the_command_cannot_start() {
+    for (command, expected) in [("@missing", "127 yes"), ("/dev/null", "126 yes")] {
+        let (jobs, mut pty) = (Jobs::new().await, Pty::open());
+        let script =
+            format!("$HOLDFAST lock db -- {command}; code=$?; read reply; echo $code $reply > @read");
+        let child = pty.spawn(jobs.shell("sh", &script));
+        pty.write(b"yes\n");
+        assert_eq!(status(child).await, 0);
+        assert_eq!(jobs.notes.line("read").await, expected);
+    }
 }

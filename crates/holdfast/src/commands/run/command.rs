@@ -69,9 +69,13 @@ pub(crate) fn start(
         }
         may_run
     };
-    let terminal = terminal.and_then(Terminal::for_command);
-    system::prepare(&mut prepared, BeforeExec { terminal, mask, may_run });
-    match prepared.spawn() {
+    let descriptor = terminal.and_then(Terminal::for_command);
+    system::prepare(&mut prepared, BeforeExec { terminal: descriptor, mask, may_run });
+    let spawned = prepared.spawn();
+    if let (Err(_), Some(terminal), Some(_)) = (&spawned, terminal, descriptor) {
+        terminal.take(); // The child has moved itself to the foreground before it failed.
+    }
+    match spawned {
         Ok(child) => Ok(Pid::try_from(child.id()).expect("a process id comes from the system's own type")),
         Err(error) if error.raw_os_error() == Some(MAY_NOT_RUN) => Err(NotStarted::TooLate),
         Err(error) => {

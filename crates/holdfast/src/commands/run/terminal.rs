@@ -51,8 +51,13 @@ impl Terminal {
     pub(crate) fn take_from(&self, group: Pid) -> bool {
         let has_it = self.is_with(group);
         if has_it {
-            system::set_foreground_group(self.device.as_fd(), self.own_group);
+            self.take();
         }
         has_it
+    }
+
+    /// Moves this program's group to the foreground.
+    pub(crate) fn take(&self) {
+        system::set_foreground_group(self.device.as_fd(), self.own_group);
     }
 }
