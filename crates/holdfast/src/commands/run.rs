@@ -16,6 +16,7 @@ mod job_control;
 mod lease;
 mod no_leader;
 mod owner;
+mod roles;
 mod signals;
 mod supervision;
 mod survivors;
