@@ -133,10 +133,9 @@ async fn a_suspended_process_outside_the_group_is_resumed_to_handle_sigterm() {
 async fn the_commands_of_a_trap_handler_run_to_their_end() {
     let jobs = Jobs::new().await;
     jobs.write("clean", "sleep 0.4 && echo $1 >> @cleaned");
-    let script =
-        "trap 'timeout 1h sh @clean a; sh @clean b & setsid sh @clean c & exit 5' TERM; @work pid & wait";
+    let script = "trap 'timeout 1h sh @clean a; setsid sh @clean d; sh @clean b & timeout 1h sh @clean c & exit 5' TERM; @work pid & wait";
     assert_eq!(jobs.terminate(jobs.lock(&NO_KILL, script).spawn().unwrap()).await, 5);
-    assert_eq!(jobs.notes.read("cleaned").unwrap().lines().count(), 3);
+    assert_eq!(jobs.notes.read("cleaned").unwrap().lines().count(), 4);
 }
 
 #[tokio::test]
