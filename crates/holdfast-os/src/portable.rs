@@ -49,6 +49,11 @@ pub fn for_each_process(_visit: impl FnMut(Process)) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
+/// Unknown, so no process counts as newer.
+pub fn newest_start_order() -> u64 {
+    u64::MAX
+}
+
 /// Fails, because a reused process id could not be detected.
 pub fn signal_process(_process: &Process, _signal: c_int) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())

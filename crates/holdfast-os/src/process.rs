@@ -11,6 +11,9 @@ pub(crate) const NAME_LEN_MAX: usize = 15;
 /// A tag is stored as this `RLIMIT_RSS` plus the tag. It is far more memory than any machine has.
 pub(crate) const TAG_BASE: u64 = 1 << 62;
 
+/// Linux's process ids are below `PID_MAX_LIMIT`, which is 2<sup>22</sup>.
+pub(crate) const PID_BITS: u32 = 22;
+
 /// A process at the moment when it was read. It is displayed as `"gzip" (pid 42)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Process {
@@ -35,6 +38,11 @@ pub struct Process {
 }
 
 impl Process {
+    /// A number that identifies the process, and is higher for a later one. Within one clock tick, the id decides.
+    pub fn start_order(&self) -> u64 {
+        (self.started << PID_BITS) | u64::from(self.pid.unsigned_abs())
+    }
+
     /// Whether the program has this name, which must be at most 15 bytes long.
     pub fn has_name(&self, name: &str) -> bool {
         self.name.split(|byte| *byte == 0).next() == Some(name.as_bytes())

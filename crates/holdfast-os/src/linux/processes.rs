@@ -14,10 +14,13 @@ use rustix::process::{
     Pid, PidfdFlags, Resource, Rlimit, Signal, getpid, kill_process, pidfd_open, pidfd_send_signal, prlimit,
 };
 
-use crate::process::{NAME_LEN_MAX, Process, TAG_BASE};
+use crate::process::{NAME_LEN_MAX, PID_BITS, Process, TAG_BASE};
 
 /// The size of the buffers for directory entries and for environments, in bytes.
 const BUFFER_LEN: usize = 8_192;
+
+/// The unit of start times in `/proc`. `USER_HZ` is 100 on every architecture that Rust supports.
+const TICK_MS: u64 = 10;
 
 /// This process. Returns `None` if `/proc` is missing or belongs to another PID namespace, in which case the other
 /// functions must not be used: the ids in that `/proc` mean other processes here.
@@ -54,6 +57,22 @@ pub fn for_each_process(mut visit: impl FnMut(Process)) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+/// The [`Process::start_order`] that only processes which start after this call exceed. If the kernel does not report its
+/// last process id, all processes of the current clock tick count as earlier.
+pub fn newest_start_order() -> u64 {
+    let pid = last_pid().unwrap_or((1 << PID_BITS) - 1);
+    let now = crate::since_boot();
+    let ticks = (now.as_secs() * 1_000 + u64::from(now.subsec_millis())) / TICK_MS;
+    (ticks << PID_BITS) | pid
+}
+
+fn last_pid() -> Option<u64> {
+    let file = open(c"/proc/sys/kernel/ns_last_pid", OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty()).ok()?;
+    let mut text = [0; 16];
+    let len = File::from(file).read(&mut text).ok()?;
+    str::from_utf8(&text[..len]).ok()?.trim().parse().ok()
 }
 
 /// Sends a signal to exactly this process, and never to a later one with the same id.
@@ -173,6 +192,18 @@ mod tests {
         signal_process(&process, libc::SIGTERM).unwrap();
         assert_eq!(child.wait().unwrap().signal(), Some(libc::SIGTERM));
         assert_eq!(error.raw_os_error(), Some(libc::ESRCH));
+    }
+
+    #[test]
+    fn a_process_is_ordered_between_the_moments_around_its_start() {
+        let before = newest_start_order();
+        let mut child = std::process::Command::new("true").spawn().unwrap();
+        let after = newest_start_order();
+        let order = find_process(child.id().try_into().unwrap()).unwrap().start_order();
+        child.wait().unwrap();
+        let pid = |order: u64| order % (1 << PID_BITS);
+        let have_ids_wrapped = pid(after) <= pid(before);
+        assert!(have_ids_wrapped || (before < order && order <= after), "{before} {order} {after}");
     }
 
     #[test]

@@ -44,4 +44,5 @@ mod shorthands;
 mod signals;
 mod slots;
 mod statuses;
+mod trap_daemons;
 mod waiting;

@@ -2,17 +2,19 @@
 //!
 //! `holdfast lock` is a child subreaper, so all descendants of the command stay below it in the process tree. When a
 //! parent exits, however, the tree no longer shows where its children came from. Each process therefore gets a [`Role`]
-//! when it is first seen, and keeps it. The first scan runs just before the first signal, so that a daemon can be told
-//! from a process that the signal turns into an orphan.
+//! when it is first seen. A scan runs just before each signal, so that a daemon can be told from a process that the
+//! signal turns into an orphan.
 //!
 //! The roles are in memory that is shared with the watchdog, so either process can continue a stop that the other one
 //! began. The watchdog is a forked child, so only [`Descendants::new`] may allocate, and nothing may take a lock.
 
 use std::io;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
 
 use holdfast_os::Process;
 
-use super::roles::{PID_LIMIT, Role, Roles};
+use super::roles::{Role, Roles};
 use super::system::{self, Pid};
 use crate::output::exit::note;
 
@@ -24,16 +26,13 @@ pub(crate) struct Descendants {
     /// A string that is only in the environment of the command and its descendants.
     marker: Box<[u8]>,
     roles: Roles,
+    /// A process with a higher [`Process::start_order`] has started after our latest signal.
+    last_signal: &'static AtomicU64,
 }
 
-/// When a scan takes place, which decides the role of a process that has none yet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scan {
-    /// An orphan in another session is a daemon.
-    BeforeFirstSignal,
-    /// A new process gets no SIGTERM if it may belong to a `trap` handler.
-    AfterFirstSignal,
-}
+/// The values of `last_signal` before the first signal, and from SIGKILL on.
+const NO_SIGNAL: u64 = 0;
+const KILLED: u64 = u64::MAX;
 
 /// Which children this process can have that do not descend from the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,8 +69,9 @@ impl Descendants {
             ));
         };
         let roles = Roles::new().inspect_err(warn).ok()?;
+        let last_signal = &system::shared_words(1).inspect_err(warn).ok()?[0];
         holdfast_os::set_tag(supervisor.pid, tag(&supervisor, Role::Job));
-        Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles })
+        Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles, last_signal })
     }
 
     /// The tag that the command must set before exec. Unless its orphans must be told from others, this is the tag that
@@ -91,14 +91,9 @@ impl Descendants {
     }
 
     /// Visits the processes of the job, including zombies. `group` is the command's group, if that still exists.
-    pub(crate) fn for_each(
-        &self,
-        group: Option<Pid>,
-        scan: Scan,
-        mut visit: impl FnMut(Process),
-    ) -> io::Result<()> {
+    pub(crate) fn for_each(&self, group: Option<Pid>, mut visit: impl FnMut(Process)) -> io::Result<()> {
         holdfast_os::for_each_process(|process| {
-            if self.role(&process, group, scan) == Some(Role::Job) {
+            if matches!(self.role(&process, group), Some(Role::Job | Role::Cleanup)) {
                 visit(process);
             }
         })
@@ -120,34 +115,77 @@ impl Descendants {
         self.roles.mark_signalled(process)
     }
 
+    /// Must be called immediately before a signal, for the processes that have started since the last scan.
+    pub(crate) fn record_signal(&self) {
+        self.last_signal.fetch_max(holdfast_os::newest_start_order(), SeqCst);
+    }
+
+    /// Must be called before SIGKILL. No process of the job becomes a daemon afterwards.
+    pub(crate) fn record_kill(&self) {
+        self.last_signal.store(KILLED, SeqCst);
+    }
+
+    /// Keeps a process from becoming a daemon, if the next signal may go to it or to one of its ancestors.
+    pub(crate) fn keep_in_job(&self, process: &Process, may_get_signal: impl Fn(&Process) -> bool) {
+        if self.roles.get(process) == Some(Role::Cleanup)
+            && std::iter::successors(Some(*process), |it| self.parent(it)).any(|it| may_get_signal(&it))
+        {
+            self.roles.replace_cleanup(process, Role::Job);
+        }
+    }
+
+    /// The parent of a process, unless that is the supervisor, has exited or is hidden from us.
+    fn parent(&self, child: &Process) -> Option<Process> {
+        holdfast_os::find_process(child.parent)
+            .filter(|parent| !self.is_adopted(child) && parent.started <= child.started)
+    }
+
     /// Returns `None` if the origin of the process is unknown. Such a process is not signalled.
-    fn role(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
+    fn role(&self, process: &Process, group: Option<Pid>) -> Option<Role> {
         if process.started < self.supervisor.started || process.pid == self.supervisor.pid {
             return Some(Role::Unrelated);
         }
-        let role = match self.roles.get(process) {
+        let before = self.roles.get(process);
+        let role = match before {
+            None => self.assign_role(process, group)?,
+            Some(Role::Cleanup)
+                if self.has_detached(process, group) && self.roles.replace_cleanup(process, Role::Daemon) =>
+            {
+                Role::Daemon
+            }
             Some(role) => role,
-            None => self.assign_role(process, group, scan)?,
         };
+        if role == Role::Daemon && before != Some(role) {
+            // Its next child may start a session and lose its parent between two scans.
+            holdfast_os::set_tag(process.pid, tag(&self.supervisor, Role::Daemon));
+        }
         if process.session != self.supervisor.session {
             self.roles.add_to_session(process.session, role);
         }
         Some(role)
     }
 
-    fn assign_role(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
-        let role = self.classify(process, group, scan)?;
-        let is_signalled = handles_sigterm_from_timeout(process)
-            || (scan == Scan::AfterFirstSignal && self.may_be_cleanup(process, group));
-        let role = self.roles.assign(process, role, is_signalled);
-        if role == Role::Daemon {
-            // Its next child may start a session and lose its parent between two scans.
-            holdfast_os::set_tag(process.pid, tag(&self.supervisor, Role::Daemon));
-        }
-        Some(role)
+    fn assign_role(&self, process: &Process, group: Option<Pid>) -> Option<Role> {
+        let role = self.classify(process, group)?;
+        let may_be_cleanup = self.has_stop_begun() && self.may_be_cleanup(process, group);
+        let is_cleanup = role == Role::Job && may_be_cleanup && self.is_newer_than_signal(process);
+        let role = if is_cleanup { Role::Cleanup } else { role };
+        Some(self.roles.assign(process, role, may_be_cleanup || handles_sigterm_from_timeout(process)))
     }
 
-    fn classify(&self, process: &Process, group: Option<Pid>, scan: Scan) -> Option<Role> {
+    fn has_detached(&self, process: &Process, group: Option<Pid>) -> bool {
+        self.classify(process, group) == Some(Role::Daemon) && self.last_signal.load(SeqCst) != KILLED
+    }
+
+    fn has_stop_begun(&self) -> bool {
+        self.last_signal.load(SeqCst) != NO_SIGNAL
+    }
+
+    fn is_newer_than_signal(&self, process: &Process) -> bool {
+        process.start_order() > self.last_signal.load(SeqCst)
+    }
+
+    fn classify(&self, process: &Process, group: Option<Pid>) -> Option<Role> {
         if group.is_some_and(|group| process.group == group || process.pid == group) {
             return Some(Role::Job);
         }
@@ -158,19 +196,18 @@ impl Descendants {
             if self.is_own_lookup(process) {
                 return Some(Role::Unrelated);
             }
-            return self.is_from_command(process).then(|| self.role_of_orphan(process, scan));
+            return self.is_from_command(process).then(|| self.role_of_orphan(process));
         }
-        let parent = holdfast_os::find_process(process.parent);
-        let Some(parent) = parent.filter(|parent| parent.started <= process.started) else {
+        let Some(parent) = self.parent(process) else {
             // Either the parent has just exited and the process has a new one, or the parent is hidden from us.
             let current = holdfast_os::find_process(process.pid)?;
             let is_reparented = current.started == process.started && current.parent != process.parent;
-            return if is_reparented { self.classify(&current, group, scan) } else { None };
+            return if is_reparented { self.classify(&current, group) } else { None };
         };
         // A nested `holdfast lock` adopts orphans too. Its own command never leaves its session.
         let is_nested_orphan = parent.tag() == tag(&parent, Role::Job) && process.session != parent.session;
-        match self.role(&parent, group, scan)? {
-            Role::Job if is_nested_orphan => Some(self.role_of_orphan(process, scan)),
+        match self.role(&parent, group)? {
+            Role::Job | Role::Cleanup if is_nested_orphan => Some(self.role_of_orphan(process)),
             role => Some(role),
         }
     }
@@ -178,11 +215,8 @@ impl Descendants {
     /// Whether a `trap` handler may have started a process that is new since the first signal. That is not the case if
     /// its parent is outside the group, and our signal has not reached that branch of the tree yet.
     fn may_be_cleanup(&self, process: &Process, group: Option<Pid>) -> bool {
-        let parent_outside_group = |child: &Process| {
-            holdfast_os::find_process(child.parent).filter(|parent| {
-                !self.is_adopted(child) && parent.started <= child.started && Some(parent.group) != group
-            })
-        };
+        let parent_outside_group =
+            |child: &Process| self.parent(child).filter(|parent| Some(parent.group) != group);
         let Some(parent) = parent_outside_group(process) else { return true };
         // A parent with a handler may have had the signal from a wrapper such as `su`.
         parent.handles(libc::SIGTERM)
@@ -209,11 +243,14 @@ impl Descendants {
             || holdfast_os::environment_contains(child.pid, &self.marker)
     }
 
-    fn role_of_orphan(&self, orphan: &Process, scan: Scan) -> Role {
-        match scan {
-            _ if orphan.session == self.supervisor.session => Role::Job,
-            Scan::BeforeFirstSignal => Role::Daemon,
-            Scan::AfterFirstSignal => self.roles.of_session(orphan.session).unwrap_or(Role::Job),
+    fn role_of_orphan(&self, orphan: &Process) -> Role {
+        let is_cleanup = self.roles.get(orphan) == Some(Role::Cleanup) || self.is_newer_than_signal(orphan);
+        if orphan.session == self.supervisor.session {
+            Role::Job
+        } else if !self.has_stop_begun() || (is_cleanup && orphan.session == orphan.pid) {
+            Role::Daemon
+        } else {
+            self.roles.of_session(orphan.session).unwrap_or(Role::Job)
         }
     }
 }
@@ -230,6 +267,5 @@ fn handles_sigterm_from_timeout(process: &Process) -> bool {
 /// The [tag](holdfast_os::set_tag) for the processes that have this role under this supervisor. Only a supervisor has
 /// a tag that is made from its own id and start time.
 fn tag(supervisor: &Process, role: Role) -> u64 {
-    let identity = supervisor.started * PID_LIMIT as u64 + u64::from(supervisor.pid.unsigned_abs());
-    (identity << 2) | role as u64
+    (supervisor.start_order() << 2) | role as u64
 }

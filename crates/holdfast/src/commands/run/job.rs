@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::SeqCst;
 
 use holdfast_os::Process;
 
-use super::descendants::{Descendants, Scan};
+use super::descendants::Descendants;
 use super::system::{self, Delivery, Pid};
 
 /// The state of a job that the supervisor shares with its watchdog. It must be created before the watchdog is forked.
@@ -110,8 +110,20 @@ impl Job<'_> {
         }
     }
 
+    /// Must be called before a signal that can end a process. During a stop, it keeps the steps of a `trap` handler in
+    /// the job, because the signal may kill the handler.
+    pub(crate) fn prepare_further_signal(self) {
+        if let (Stage::PartlySignalled | Stage::GroupSignalled, Some(descendants)) =
+            (self.stage(), &self.state.descendants)
+        {
+            self.for_each(|process| descendants.keep_in_job(&process, |_| true));
+            descendants.record_signal();
+        }
+    }
+
     /// Forwards a termination signal that this process has received.
     pub(crate) fn forward_termination(self, recipients: Recipients, signal: c_int) -> Delivery {
+        self.prepare_further_signal();
         match recipients {
             Recipients::Group => {
                 self.begin_stop(Stage::GroupSignalled, |_| false);
@@ -177,6 +189,7 @@ impl Job<'_> {
     /// signal reaches it, so repeat the call until the job is gone.
     pub(crate) fn kill(self, mut report: impl FnMut(&Process, Delivery)) {
         self.begin_stop(Stage::GroupSignalled, |_| false);
+        self.state.descendants.iter().for_each(Descendants::record_kill);
         self.signal(Recipients::Group, libc::SIGKILL);
         self.for_each_running(|process| {
             report(process, Delivery::of(holdfast_os::signal_process(process, libc::SIGKILL)));
@@ -207,9 +220,8 @@ impl Job<'_> {
         let Some(descendants) = &self.state.descendants else { return };
         // If `/proc` cannot be listed, the group is still signalled and awaited.
         let _ = match (self.stage(), self.group()) {
-            (Stage::Running, group) => descendants.for_each(group, Scan::BeforeFirstSignal, visit),
-            (Stage::PartlySignalled | Stage::GroupSignalled, group) => {
-                descendants.for_each(group, Scan::AfterFirstSignal, visit)
+            (Stage::Running | Stage::PartlySignalled | Stage::GroupSignalled, group) => {
+                descendants.for_each(group, visit)
             }
             (Stage::Succeeded | Stage::LeftoversSignalled, None) => Ok(()),
             (Stage::Succeeded | Stage::LeftoversSignalled, Some(group)) => {
@@ -231,6 +243,7 @@ impl Job<'_> {
                     descendants.mark_signalled(process);
                 }
             });
+            descendants.record_signal();
         }
         self.advance(Stage::Running, next)
     }
@@ -238,6 +251,10 @@ impl Job<'_> {
     /// Sends SIGTERM to each selected process, unless it has had a termination signal.
     fn terminate_each(self, is_selected: impl Fn(&Descendants, &Process) -> bool) {
         let Some(descendants) = &self.state.descendants else { return };
+        let awaits_signal = |process: &Process| {
+            !descendants.is_signalled(process)
+                && (process.group != self.main || self.stage() != Stage::GroupSignalled)
+        };
         let mut is_first = true;
         self.for_each_running(|process| {
             if !is_selected(descendants, process) || descendants.is_signalled(process) {
@@ -245,9 +262,10 @@ impl Job<'_> {
             }
             // A child that is first seen after its parent's signal would be taken for the command of a `trap` handler.
             if std::mem::take(&mut is_first) {
-                self.for_each(|_| ());
+                self.for_each(|process| descendants.keep_in_job(&process, awaits_signal));
             }
             if descendants.mark_signalled(process) {
+                descendants.record_signal();
                 // A process that cannot be signalled is reported at the kill time.
                 let _ = holdfast_os::signal_process(process, libc::SIGTERM);
                 let _ = holdfast_os::signal_process(process, libc::SIGCONT);

@@ -13,10 +13,13 @@ use super::system::{self, Pid};
 pub(super) enum Role {
     /// The command did not start it.
     Unrelated = 1,
-    /// A process in another session whose parent had exited before the first signal, or a descendant of one.
+    /// A process in another session whose parent has exited by itself, or a descendant of one.
     Daemon = 2,
     /// It must be gone before the lock is released.
     Job = 3,
+    /// A process of the job that a `trap` handler may have started. This is the only role that changes: to `Daemon` if
+    /// the process detaches, and to `Job` before a signal that could make it an orphan.
+    Cleanup = 4,
 }
 
 /// One shared word for each possible process id. The system only allocates the pages that are used.
@@ -27,12 +30,12 @@ pub(super) enum Role {
 pub(super) struct Roles(&'static [AtomicU64]);
 
 /// Linux's `PID_MAX_LIMIT`.
-pub(super) const PID_LIMIT: usize = 1 << 22;
-const ROLE_BITS: u64 = 0b11;
-const SIGNALLED: u64 = 1 << 2;
-const SESSION_HAS_DAEMON: u64 = 1 << 3;
-const SESSION_HAS_JOB: u64 = 1 << 4;
-const STARTED_SHIFT: u32 = 5;
+const PID_LIMIT: usize = 1 << 22;
+const ROLE_BITS: u64 = 0b111;
+const SIGNALLED: u64 = 1 << 3;
+const SESSION_HAS_DAEMON: u64 = 1 << 4;
+const SESSION_HAS_JOB: u64 = 1 << 5;
+const STARTED_SHIFT: u32 = 6;
 
 impl Roles {
     pub(super) fn new() -> io::Result<Self> {
@@ -61,6 +64,15 @@ impl Roles {
         earlier.and_then(|word| role_in(word, process)).unwrap_or(role)
     }
 
+    /// Replaces [`Role::Cleanup`], and returns whether the process had it. A session that it leads changes with it.
+    pub(super) fn replace_cleanup(self, process: &Process, role: Role) -> bool {
+        let cleared = if role == Role::Daemon { ROLE_BITS | SESSION_HAS_JOB } else { ROLE_BITS };
+        let update = |word: u64| {
+            (role_in(word, process) == Some(Role::Cleanup)).then_some((word & !cleared) | role as u64)
+        };
+        self.word(process.pid).is_some_and(|word| word.fetch_update(SeqCst, SeqCst, update).is_ok())
+    }
+
     pub(super) fn is_signalled(self, process: &Process) -> bool {
         let word = self.word(process.pid).map_or(0, |word| word.load(SeqCst));
         role_in(word, process).is_some() && word & SIGNALLED != 0
@@ -76,7 +88,7 @@ impl Roles {
         let bit = match role {
             Role::Unrelated => return,
             Role::Daemon => SESSION_HAS_DAEMON,
-            Role::Job => SESSION_HAS_JOB,
+            Role::Job | Role::Cleanup => SESSION_HAS_JOB,
         };
         if let Some(word) = self.word(session) {
             word.fetch_or(bit, SeqCst);
@@ -92,8 +104,9 @@ impl Roles {
 }
 
 fn role_in(word: u64, process: &Process) -> Option<Role> {
-    let role =
-        [Role::Unrelated, Role::Daemon, Role::Job].into_iter().find(|role| *role as u64 == word & ROLE_BITS);
+    let role = [Role::Unrelated, Role::Daemon, Role::Job, Role::Cleanup]
+        .into_iter()
+        .find(|role| *role as u64 == word & ROLE_BITS);
     role.filter(|_| word >> STARTED_SHIFT == process.started)
 }
 

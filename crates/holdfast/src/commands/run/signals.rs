@@ -37,6 +37,11 @@ pub(crate) fn is_termination(number: c_int) -> bool {
     [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT].contains(&number)
 }
 
+/// Whether a forwarded signal ends a process that does not handle it.
+pub(crate) fn is_fatal(number: c_int) -> bool {
+    !HARMLESS.contains(&number)
+}
+
 /// The handlers of all forwarded signals.
 pub(crate) struct Signals {
     streams: Vec<(c_int, Signal)>,
@@ -68,7 +73,7 @@ impl Signals {
             if number == libc::SIGTSTP {
                 system::stop(Stopping::Itself);
             }
-            if !HARMLESS.contains(&number) {
+            if is_fatal(number) {
                 return number;
             }
         }

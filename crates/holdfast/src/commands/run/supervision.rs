@@ -21,7 +21,7 @@ use super::ctrl_c;
 use super::job::{Job, Recipients};
 use super::job_control::{JobControl, OnSigcont};
 use super::lease::StopTimes;
-use super::signals::{Signals, is_termination};
+use super::signals::{Signals, is_fatal, is_termination};
 use super::survivors::{OF_ANOTHER_USER, Survivors};
 use super::system::{self, Change, Delivery};
 use super::terminal::Terminal;
@@ -362,6 +362,9 @@ impl<'a> Supervision<'a> {
             // Ctrl-Z also suspends the renewals, so it must reach more than the main process.
             libc::SIGTSTP => self.forward(number, |job| job.signal(Recipients::Group, number)),
             _ if !is_termination(number) || is_reload => {
+                if is_fatal(number) {
+                    self.job.prepare_further_signal();
+                }
                 let recipients = self.recipients;
                 self.forward(number, |job| job.signal(recipients, number));
             }
