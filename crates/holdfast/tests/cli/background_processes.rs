@@ -1,4 +1,4 @@
-//! `holdfast lock` lets the background processes of a successful command finish.
+//! `holdfast lock` lets the background processes of a command finish.
 
 use std::time::Duration;
 
@@ -85,4 +85,35 @@ async fn the_maximum_hold_ends_the_wait_and_the_run_still_counts() {
     assert_eq!(jobs.fake.seen("release")[0].body["done"], true);
     assert!(!lives(jobs.notes.pid("pid").await));
     assert!(jobs.stderr().contains("succeeded, but the maximum hold time"), "{}", jobs.stderr());
+}
+
+#[tokio::test]
+async fn the_logger_of_a_failed_script_writes_the_error() {
+    let jobs = Jobs::new().await;
+    // The logger writes only after `holdfast lock` has reaped the script.
+    jobs.write(
+        "script",
+        "exec > >(read line; while [ -e /proc/$$ ]; do :; done; sleep 0.1; echo $line > @log)
+        echo error; exit 3",
+    );
+    assert_eq!(status(jobs.lock(&NO_KILL, "exec bash @script").spawn().unwrap()).await, 3);
+    assert_eq!(jobs.notes.read("log").as_deref(), Some("error\n"));
+}
+
+#[tokio::test]
+async fn the_whole_job_is_stopped_after_the_wait_for_a_failed_command() {
+    let case = async |number: i32| {
+        let jobs = Jobs::new().await;
+        let script = format!(
+            "@work inside & until [ -s @inside ]; do sleep 0.02; done; {}; exit 3",
+            leaving("(setsid @work pid; true)")
+        );
+        let child = jobs.lock(&["--once", "1h", "--kill-after", "10m"], &script).spawn().unwrap();
+        jobs.until_reaped().await;
+        signal(child.id().unwrap(), number);
+        assert_eq!((status(child).await, jobs.sigterms("inside"), jobs.sigterms("pid")), (3, 1, 1));
+        assert!(jobs.fake.seen("release")[0].body["done"].is_null());
+        jobs.assert_released_after_the_worker(&script);
+    };
+    tokio::join!(case(0), case(libc::SIGINT));
 }

@@ -207,6 +207,11 @@ impl Job<'_> {
         !is_any_running && (has_group_zombie || self.group().is_none())
     }
 
+    /// Whether any process is left in the command's group.
+    pub(crate) fn has_group(self) -> bool {
+        self.group().is_some()
+    }
+
     /// Visits the processes that have not exited. Without `/proc`, it visits none.
     pub(crate) fn for_each_running(self, mut visit: impl FnMut(&Process)) {
         self.for_each(|process| {

@@ -4,9 +4,9 @@
 //! the command has exited and nothing is left of the job.
 //!
 //! ```text
-//!              exit 0            --kill-after, signal, deadline             kill time
-//! Running ───────────▶ Draining ───────────────────────────────▶ Stopping ───────────▶ Killing
-//!    └──────────────── failure, signal, deadline ───────────────────▲
+//!          ┌─ exit 0 ─────▶ Draining ─┐ timeout, signal, deadline             kill time
+//! Running ─┼─ other exit ─▶ Flushing ─┴──────────────────────────▶ Stopping ───────────▶ Killing
+//!          └─ signal, deadline ───────────────────────────────────────▲
 //! ```
 
 use std::ffi::c_int;
@@ -34,6 +34,9 @@ const POLL_EVERY: Duration = Duration::from_millis(50);
 const POLL_PAUSE_FACTOR: u32 = 10;
 const POLL_PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// How long the group of a failed command may take to write its last output.
+const FLUSH_MAX: Duration = Duration::from_secs(1);
+
 /// macOS returns EPERM both for a group of zombies and for another user's processes. Zombies are reaped quickly, so the
 /// error only counts after this many retries.
 const REFUSAL_RETRIES: u32 = if cfg!(target_os = "linux") { 0 } else { 10 };
@@ -55,6 +58,9 @@ enum Phase {
     Running,
     /// The command has exited with 0, and the rest of its group may finish undisturbed.
     Draining { until: Moment },
+    /// The command has exited with an error, and a logger in its group may still have to write the message. Processes
+    /// outside the group remain part of the job.
+    Flushing { until: Moment },
     /// The job has had its graceful signal. Processes outside the group get theirs when they are adopted.
     Stopping { cause: Cause, kill_at: Moment },
     /// Everything that remains gets SIGKILL, until nothing is left.
@@ -64,7 +70,7 @@ enum Phase {
 /// Why a job is being stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Cause {
-    /// The command has succeeded, but its group did not finish in time.
+    /// The command has exited by itself, and the wait for its group was cut short.
     Leftovers,
     /// The command has failed, or a termination signal was forwarded.
     Aborted,
@@ -75,20 +81,27 @@ enum Cause {
 impl Phase {
     fn cause(self) -> Option<Cause> {
         match self {
-            Self::Running | Self::Draining { .. } => None,
+            Self::Running | Self::Draining { .. } | Self::Flushing { .. } => None,
             Self::Stopping { cause, .. } | Self::Killing { cause } => Some(cause),
         }
     }
 
-    fn has_succeeded(self) -> bool {
-        matches!(self, Self::Draining { .. }) || self.cause() == Some(Cause::Leftovers)
+    fn is_waiting_for_group(self) -> bool {
+        matches!(self, Self::Draining { .. } | Self::Flushing { .. })
+    }
+
+    /// Whether the command's exit status stands even if the deadline approaches.
+    fn has_exited_in_time(self) -> bool {
+        self.is_waiting_for_group() || self.cause() == Some(Cause::Leftovers)
     }
 
     /// The phase after one more reason to stop. The kill time never moves later, and only a loss replaces a cause.
     fn stopping(self, cause: Cause, kill_at: Moment) -> Self {
         let cause = self.cause().filter(|_| cause != Cause::Lease).unwrap_or(cause);
         match self {
-            Self::Running | Self::Draining { .. } => Self::Stopping { cause, kill_at },
+            Self::Running | Self::Draining { .. } | Self::Flushing { .. } => {
+                Self::Stopping { cause, kill_at }
+            }
             Self::Stopping { kill_at: before, .. } => Self::Stopping { cause, kill_at: kill_at.min(before) },
             Self::Killing { .. } => Self::Killing { cause },
         }
@@ -208,7 +221,7 @@ impl<'a> Supervision<'a> {
     /// Continues a stop that the watchdog began while this process was suspended.
     fn check_watchdog(&mut self, now: Moment) {
         if self.job.is_stopped_by_watchdog()
-            && !self.phase.has_succeeded()
+            && !self.phase.has_exited_in_time()
             && self.phase.cause() != Some(Cause::Lease)
             && let Some(deadline) = self.guard.deadline()
         {
@@ -228,7 +241,16 @@ impl<'a> Supervision<'a> {
     }
 
     fn stop_after_failure(&mut self, now: Moment) {
-        let (Phase::Running, Some(status)) = (self.phase, self.status) else { return };
+        let Some(status) = self.status else { return };
+        if self.phase == Phase::Running && status.code().is_some() && self.job.has_group() {
+            self.job_control.take_terminal(); // So that Ctrl-C ends the wait.
+            self.phase = Phase::Flushing { until: now.after(self.kill_after.min(FLUSH_MAX)) };
+        }
+        match self.phase {
+            Phase::Running => {}
+            Phase::Flushing { until } if now >= until || !self.job.has_group() => {}
+            _ => return,
+        }
         match self.is_killed_by_ctrl_c(status) {
             true => self.job.terminate_after_ctrl_c(),
             false => self.job.terminate(),
@@ -263,7 +285,7 @@ impl<'a> Supervision<'a> {
     /// succeed.
     fn stop_before(&mut self, deadline: Moment, times: StopTimes) {
         let why = self.why_lease_ends(deadline);
-        if self.phase.has_succeeded() {
+        if self.phase.has_exited_in_time() {
             // The early kill leaves time to record the run as done before the lease expires.
             let kill_at = times.terminate_at.after(times.kill_at.since(times.terminate_at) / 2);
             return self.stop_leftovers(why, kill_at);
@@ -304,12 +326,14 @@ impl<'a> Supervision<'a> {
         self.phase = self.phase.stopping(Cause::Lease, now);
     }
 
-    /// Ends the wait for the group of a command that has succeeded.
+    /// Ends the wait for the group of a command that has exited.
     fn stop_leftovers(&mut self, why: &str, kill_at: Moment) {
-        if matches!(self.phase, Phase::Draining { .. }) {
+        if self.phase.is_waiting_for_group() {
             let leftovers = list_processes(self.job);
             self.job.terminate();
-            note(&format!("the command succeeded, but {why}: stopping {leftovers}"));
+            let outcome =
+                if matches!(self.phase, Phase::Draining { .. }) { "succeeded, but" } else { "failed, and" };
+            note(&format!("the command {outcome} {why}: stopping {leftovers}"));
         }
         self.phase = self.phase.stopping(Cause::Leftovers, kill_at);
     }
@@ -321,7 +345,7 @@ impl<'a> Supervision<'a> {
             self.stop_leftovers(why, now.after(self.kill_after));
         }
         match self.phase {
-            Phase::Running | Phase::Draining { .. } => {}
+            Phase::Running | Phase::Draining { .. } | Phase::Flushing { .. } => {}
             Phase::Stopping { kill_at, .. } if now < kill_at => self.job.terminate_orphans(),
             Phase::Stopping { cause, .. } => {
                 self.phase = Phase::Killing { cause };
@@ -341,7 +365,9 @@ impl<'a> Supervision<'a> {
             now.after((now.since(checked_at) * POLL_PAUSE_FACTOR).clamp(POLL_EVERY, POLL_PAUSE_MAX));
         let for_phase = match self.phase {
             Phase::Running => None,
-            Phase::Draining { until: at } | Phase::Stopping { kill_at: at, .. } => Some(at.min(poll_at)),
+            Phase::Draining { until: at }
+            | Phase::Flushing { until: at }
+            | Phase::Stopping { kill_at: at, .. } => Some(at.min(poll_at)),
             Phase::Killing { .. } => Some(poll_at),
         };
         let terminate_at = self.guard.deadline().map(|deadline| self.stop_times(deadline).terminate_at);
@@ -369,7 +395,7 @@ impl<'a> Supervision<'a> {
                 self.forward(number, |job| job.signal(recipients, number));
             }
             // The group gets SIGTERM instead, because a shell's background processes ignore SIGINT and SIGQUIT.
-            _ if matches!(self.phase, Phase::Draining { .. }) => {
+            _ if self.phase.is_waiting_for_group() => {
                 self.stop_leftovers(
                     &format!("signal {number} ended the wait for its background processes"),
                     kill_at,
@@ -413,7 +439,7 @@ impl<'a> Supervision<'a> {
     fn is_late(&self) -> bool {
         match self.guard.state() {
             LeaseState::Held { deadline } => {
-                !self.phase.has_succeeded() && self.clock.now() >= self.stop_times(deadline).kill_at
+                !self.phase.has_exited_in_time() && self.clock.now() >= self.stop_times(deadline).kill_at
             }
             LeaseState::Lost(_) => true,
             LeaseState::Released => false,
