@@ -18,6 +18,7 @@ mod no_leader;
 mod owner;
 mod roles;
 mod signals;
+mod stop_report;
 mod supervision;
 mod survivors;
 mod system;

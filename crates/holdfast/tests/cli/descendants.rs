@@ -69,6 +69,23 @@ async fn the_maximum_hold_kills_a_worker_in_another_group() {
     let jobs = Jobs::with_lease(60_000, Some(Duration::from_secs(6))).await;
     assert_eq!(status(jobs.lock(&["--max-hold", "6s"], UNDER_TIMEOUT).spawn().unwrap()).await, 76);
     assert!(!lives(jobs.notes.pid("pid").await));
+    assert_named(&jobs, "sent SIGKILL to").await;
+}
+
+/// Asserts that exactly one message of a kind lists the worker `pid`.
+async fn assert_named(jobs: &Jobs, message: &str) {
+    let (name, stderr) = (format!("\"work\" (pid {})", jobs.notes.pid("pid").await), jobs.stderr());
+    assert_eq!(
+        stderr.lines().filter(|line| line.contains(message) && line.contains(&name)).count(),
+        1,
+        "{stderr}"
+    );
+}
+
+#[tokio::test]
+async fn a_process_of_the_group_is_named_only_if_it_is_killed() {
+    assert_named(&assert_stopped(&KILL_SOON, "exec @work pid stubborn").await, "sent SIGKILL to").await;
+    assert!(!assert_stopped(&NO_KILL, "exec @work pid").await.stderr().contains("holdfast:"));
 }
 
 #[tokio::test]
@@ -77,6 +94,7 @@ async fn a_failed_command_leaves_only_its_daemons() {
     let script = "setsid -f @work daemon; timeout 1h @work pid &
         until [ -s @pid ] && [ -s @daemon ]; do sleep 0.02; done; exit 3";
     assert_eq!(status(jobs.lock(&NO_KILL, script).spawn().unwrap()).await, 3);
+    assert_named(&jobs, "outside its process group").await;
     jobs.assert_released_after_the_worker(script);
     jobs.assert_untouched("daemon").await;
 }

@@ -156,16 +156,17 @@ impl Job<'_> {
         {
             self.signal_and_resume(Recipients::Group, libc::SIGTERM);
         } else if self.stage() == Stage::PartlySignalled {
-            self.terminate_each(|_, process| process.group == self.main);
+            self.terminate_each(|_| (), |_, process| process.group == self.main);
             self.advance(Stage::PartlySignalled, Stage::GroupSignalled);
         }
     }
 
     /// Sends SIGTERM to the processes that have lost their parent, which would otherwise have passed the signal on.
-    /// The system does not report an adoption, so call this regularly during a stop.
-    pub(crate) fn terminate_orphans(self) {
+    /// The system does not report an adoption, so call this regularly during a stop. It reports the recipients that
+    /// are outside the group.
+    pub(crate) fn terminate_orphans(self, report: impl FnMut(&Process)) {
         match (self.stage(), &self.state.descendants) {
-            (Stage::GroupSignalled, Some(_)) => self.terminate_each(|descendants, process| {
+            (Stage::GroupSignalled, Some(_)) => self.terminate_each(report, |descendants, process| {
                 let is_in_group = process.group == self.main;
                 if is_in_group {
                     descendants.mark_signalled(process); // It may still leave the group.
@@ -174,7 +175,7 @@ impl Job<'_> {
             }),
             // Until the main process exits, it manages the others itself.
             (Stage::PartlySignalled, Some(_)) if self.is_main_reaped() => {
-                self.terminate_each(Descendants::is_adopted);
+                self.terminate_each(report, Descendants::is_adopted);
             }
             (Stage::PartlySignalled, None)
                 if self.is_main_reaped() && self.advance(Stage::PartlySignalled, Stage::GroupSignalled) =>
@@ -254,7 +255,11 @@ impl Job<'_> {
     }
 
     /// Sends SIGTERM to each selected process, unless it has had a termination signal.
-    fn terminate_each(self, is_selected: impl Fn(&Descendants, &Process) -> bool) {
+    fn terminate_each(
+        self,
+        mut report: impl FnMut(&Process),
+        is_selected: impl Fn(&Descendants, &Process) -> bool,
+    ) {
         let Some(descendants) = &self.state.descendants else { return };
         let awaits_signal = |process: &Process| {
             !descendants.is_signalled(process)
@@ -272,7 +277,9 @@ impl Job<'_> {
             if descendants.mark_signalled(process) {
                 descendants.record_signal();
                 // A process that cannot be signalled is reported at the kill time.
-                let _ = holdfast_os::signal_process(process, libc::SIGTERM);
+                if holdfast_os::signal_process(process, libc::SIGTERM).is_ok() && process.group != self.main {
+                    report(process);
+                }
                 let _ = holdfast_os::signal_process(process, libc::SIGCONT);
             }
         });

@@ -22,6 +22,7 @@ use super::job::{Job, Recipients};
 use super::job_control::{JobControl, OnSigcont};
 use super::lease::StopTimes;
 use super::signals::{Signals, is_fatal, is_termination};
+use super::stop_report::{StopReport, list_processes};
 use super::survivors::{OF_ANOTHER_USER, Survivors};
 use super::system::{self, Change, Delivery};
 use super::terminal::Terminal;
@@ -41,9 +42,6 @@ const FLUSH_MAX: Duration = Duration::from_secs(1);
 /// error only counts after this many retries.
 const REFUSAL_RETRIES: u32 = if cfg!(target_os = "linux") { 0 } else { 10 };
 const REFUSAL_PAUSE: Duration = Duration::from_millis(5);
-
-/// The maximum number of leftover processes that a message lists.
-const LISTED_MAX: usize = 10;
 
 /// How a job has ended.
 pub(crate) struct Ended {
@@ -120,6 +118,7 @@ pub(crate) struct Supervision<'a> {
     /// `None` if the watchdog could not be started.
     watchdog: Option<Watchdog>,
     job_control: JobControl<'a>,
+    stop_report: StopReport,
     survivors: Survivors,
     phase: Phase,
     /// The command's exit status. Other processes of the job may still run.
@@ -145,6 +144,7 @@ impl<'a> Supervision<'a> {
             recipients: if args.signal_main_only { Recipients::MainProcess } else { Recipients::Group },
             watchdog,
             job_control: JobControl::new(job.main, terminal),
+            stop_report: StopReport::default(),
             survivors: Survivors::default(),
             phase: Phase::Running,
             status: None,
@@ -187,6 +187,10 @@ impl<'a> Supervision<'a> {
 
     fn finish(self, status: ExitStatus) -> Ended {
         let lost = self.phase.cause() == Some(Cause::Lease) || self.is_late();
+        if self.job.is_stopped_by_watchdog() && self.is_late() && matches!(self.phase, Phase::Stopping { .. })
+        {
+            self.stop_report.report_killed(); // The watchdog's SIGKILL came before ours.
+        }
         if self.is_killed_by_ctrl_c(status) {
             ctrl_c::record_killed_command();
         }
@@ -346,10 +350,20 @@ impl<'a> Supervision<'a> {
         }
         match self.phase {
             Phase::Running | Phase::Draining { .. } | Phase::Flushing { .. } => {}
-            Phase::Stopping { kill_at, .. } if now < kill_at => self.job.terminate_orphans(),
+            Phase::Stopping { kill_at, .. } if now < kill_at => {
+                self.stop_report.scan(self.job);
+                let mut orphans = Vec::new();
+                self.job.terminate_orphans(|orphan| orphans.push(*orphan));
+                self.stop_report.report_terminated(orphans);
+            }
             Phase::Stopping { cause, .. } => {
                 self.phase = Phase::Killing { cause };
+                // The watchdog kills at the same time, so a new scan could miss processes.
+                if !self.job.is_stopped_by_watchdog() {
+                    self.stop_report.scan(self.job);
+                }
                 self.survivors.kill(self.job, now);
+                self.stop_report.report_killed();
                 if !self.survivors.is_any_reported() && self.is_group_forbidden() {
                     note(&format!("a remaining process of the command {OF_ANOTHER_USER}: it keeps running"));
                 }
@@ -448,17 +462,6 @@ impl<'a> Supervision<'a> {
 
     fn stop_times(&self, deadline: Moment) -> StopTimes {
         StopTimes::before(deadline, self.guard.ttl(), self.kill_after)
-    }
-}
-
-/// The running processes of a job, for a message.
-fn list_processes(job: Job<'_>) -> String {
-    let mut names = Vec::new();
-    job.for_each_running(|process| names.push(process.to_string()));
-    match names.len() {
-        0 => "the rest of its process group".to_owned(),
-        1..=LISTED_MAX => names.join(", "),
-        len => format!("{} and {} more", names[..LISTED_MAX].join(", "), len - LISTED_MAX),
     }
 }
 

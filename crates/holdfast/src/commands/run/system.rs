@@ -176,6 +176,11 @@ pub(crate) fn process_exists(pid: Pid) -> bool {
     kill(pid, 0) != Delivery::Gone
 }
 
+/// Whether a process exists, and this user may signal it.
+pub(crate) fn may_signal(pid: Pid) -> bool {
+    kill(pid, 0) == Delivery::Delivered
+}
+
 fn kill(target: Pid, signal: c_int) -> Delivery {
     // SAFETY: kill takes two numbers.
     Delivery::of(checked(unsafe { libc::kill(target, signal) }))

@@ -119,7 +119,7 @@ fn watch(pipe: OwnedFd, clock: &Clock, state: &JobState) {
 fn terminate(job: Job<'_>) {
     if take_over(job) {
         job.terminate();
-        job.terminate_orphans();
+        job.terminate_orphans(|_| ());
     }
 }
 

@@ -1,0 +1,72 @@
+//! Tells the user which processes are stopped outside the command's group, or with SIGKILL. One of them may be a
+//! service that was meant to keep running.
+
+use std::collections::HashSet;
+
+use holdfast_os::Process;
+
+use super::job::Job;
+use super::system::{self, Pid};
+use crate::output::exit::note;
+
+/// The maximum number of processes that a message lists.
+const LISTED_MAX: usize = 10;
+
+/// Remembers a job's processes, because their names can no longer be read once a signal has ended them.
+#[derive(Default)]
+pub(crate) struct StopReport {
+    running: Vec<Process>,
+    /// The processes outside the group that have been reported.
+    reported: HashSet<Pid>,
+}
+
+impl StopReport {
+    /// Must be called before the signals. Other users' processes are left to [`Survivors`](super::survivors::Survivors).
+    pub(crate) fn scan(&mut self, job: Job<'_>) {
+        self.running = running(job);
+        self.running.retain(|process| system::may_signal(process.pid));
+        self.running.sort_by_key(Process::start_order);
+    }
+
+    /// Reports the orphans that have had SIGTERM. An orphan may be a wrapper such as `sudo`, so its descendants are
+    /// listed too.
+    pub(crate) fn report_terminated(&mut self, mut orphans: Vec<Process>) {
+        orphans.retain(|orphan| self.reported.insert(orphan.pid));
+        if orphans.is_empty() {
+            return;
+        }
+        for process in &self.running {
+            if self.reported.contains(&process.parent) && self.reported.insert(process.pid) {
+                orphans.push(*process);
+            }
+        }
+        note(&format!("stopping {}, which the job started outside its process group", list(&orphans)));
+    }
+
+    /// Reports the processes of the last scan as killed.
+    pub(crate) fn report_killed(&self) {
+        if !self.running.is_empty() {
+            note(&format!("sent SIGKILL to {}", list(&self.running)));
+        }
+    }
+}
+
+/// The running processes of a job, for a message.
+pub(crate) fn list_processes(job: Job<'_>) -> String {
+    list(&running(job))
+}
+
+fn running(job: Job<'_>) -> Vec<Process> {
+    let mut processes = Vec::new();
+    job.for_each_running(|process| processes.push(*process));
+    processes
+}
+
+fn list(processes: &[Process]) -> String {
+    let names = processes.iter().take(LISTED_MAX).map(Process::to_string).collect::<Vec<_>>().join(", ");
+    match processes.len() {
+        0 => "the rest of its process group".to_owned(),
+        1..=LISTED_MAX => names,
+        len => format!("{names} and {} more", len - LISTED_MAX),
+    }
+}
