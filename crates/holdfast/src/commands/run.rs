@@ -79,7 +79,11 @@ pub(crate) fn lock(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<Exit
     match run_under(&target, &args.run, matches)? {
         Outcome::Ran(code) => Ok(code),
         Outcome::AlreadyDone(done) => {
-            if !args.run.quiet {
+            // The period began before the run was completed, so it is at least this long.
+            let skipped_for = done.done_ago.saturating_add(done.next_in);
+            if let Some(interval) = args.hold_options.once.filter(|interval| skipped_for > *interval) {
+                note(&skipped_too_long(&args.run.name, &done, interval));
+            } else if !args.run.quiet {
                 note(&already_done(&args.run.name, &done));
             }
             Ok(ExitCode::from(args.once_exit.unwrap_or(0)))
@@ -114,6 +118,15 @@ impl Target {
 fn already_done(name: &str, done: &AlreadyDone) -> String {
     let next_in = duration::text_of(done.next_in);
     format!("{}. The command was not run; the next run is due in {next_in}", exit::already_done(name, done))
+}
+
+fn skipped_too_long(name: &str, done: &AlreadyDone, interval: Duration) -> String {
+    format!(
+        "{}. The job is skipped for longer than --once {}, because the completed run used a longer interval. To run it \
+         sooner, an operator can use: holdfast clear-run {name:?} --reason TEXT",
+        already_done(name, done),
+        duration::text_of(interval)
+    )
 }
 
 /// Runs the command and returns its exit status, or one of our own: never 1, which would look like the command's.

@@ -42,6 +42,17 @@ async fn once_reports_a_completed_run_and_does_not_repeat_it() {
 }
 
 #[tokio::test]
+async fn quiet_hides_a_skip_unless_it_lasts_longer_than_the_interval() {
+    let fake = done_already().await;
+    for (interval, is_reported) in [("10m", true), ("59m", true), ("1h", false), ("24h", false)] {
+        let output = run(lock(&fake, &["--once", interval, "--quiet"], "exit 1")).await;
+        let message = stderr(&output);
+        assert_eq!((output.status.code(), message.is_empty()), (Some(0), !is_reported), "{message}");
+        assert_eq!(message.contains("holdfast clear-run \"db\" --reason TEXT"), is_reported, "{message}");
+    }
+}
+
+#[tokio::test]
 async fn strict_sends_the_whole_interval_and_minimum_hold() {
     let fake = agreeing(60_000).await;
     let options = ["--once", "2s", "--min-hold", "1m", "--strict"];

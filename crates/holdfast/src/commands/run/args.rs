@@ -82,7 +82,7 @@ pub(crate) struct RunArgs {
     /// The exit status if the lock is busy or the wait times out; choose 0, or one that CMD does not use
     #[arg(long, env = "HOLDFAST_BUSY_EXIT", value_name = "N", default_value_t = BUSY)]
     pub(crate) busy_exit: u8,
-    /// Print no messages about a busy lock or a completed run; errors are still printed
+    /// Print no messages about a busy lock or a completed run; errors and warnings are still printed
     #[arg(long, env = "HOLDFAST_QUIET", value_parser = FalseyValueParser::new())]
     pub(crate) quiet: bool,
     /// A public label, shown in listings [default: HOST:PID]
