@@ -274,6 +274,11 @@ impl LockTable {
         is_present && !self.is_overdue(waiter.requested)
     }
 
+    /// The table's own copy of a name, so that an index does not keep a second copy from a command.
+    pub(crate) fn stored_name(&self, name: &LockName) -> LockName {
+        self.locks.get_key_value(name).map_or(name, |(stored, _)| stored).clone()
+    }
+
     pub(crate) fn lock_entry(&mut self, name: &LockName) -> &mut Lock {
         Arc::make_mut(self.locks.entry(name.clone()).or_default())
     }

@@ -37,6 +37,9 @@ impl Holders {
             Self::One(hold) => Some(hold),
             Self::Several(mut holds) => {
                 let hold = holds.remove(at);
+                if holds.len() < holds.capacity() / 2 {
+                    holds.shrink_to_fit();
+                }
                 *self = holds.into();
                 Some(hold)
             }

@@ -77,7 +77,11 @@ impl Lock {
     pub(crate) fn remove_waiter(&mut self, ticket: Ticket) -> Option<Waiter> {
         let at = self.position_of(ticket)?;
         self.extras.change(|extras| {
-            let waiter = extras.queue.as_mut()?.remove(at);
+            let queue = extras.queue.as_mut()?;
+            let waiter = queue.remove(at);
+            if queue.len() < queue.capacity() / 4 {
+                queue.shrink_to_fit();
+            }
             extras.queue.take_if(|queue| queue.is_empty());
             waiter
         })
@@ -86,7 +90,7 @@ impl Lock {
     /// Inserts a waiter in ticket order.
     pub(crate) fn enqueue(&mut self, waiter: Waiter) {
         self.extras.change(|extras| {
-            let queue = extras.queue.get_or_insert_default();
+            let queue = extras.queue.get_or_insert_with(|| VecDeque::with_capacity(1));
             let at = queue.partition_point(|other| other.ticket < waiter.ticket);
             queue.insert(at, waiter);
         });

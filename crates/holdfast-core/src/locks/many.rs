@@ -88,6 +88,9 @@ impl MultiLockIndex {
         let whole = self.of.remove(key)?;
         let many = Arc::make_mut(self.records.get_mut(&whole)?);
         many.parts.retain(|part| part.key != *key);
+        if many.parts.len() < many.parts.capacity() / 4 {
+            many.parts.shrink_to_fit();
+        }
         let first = many.parts.first().cloned();
         if first.is_none() {
             self.records.remove(&whole);

@@ -131,6 +131,9 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
     /// All tombstones of one millisecond go together, because a replica restored from a snapshot orders them
     /// differently.
     pub(crate) fn prune(&mut self, now: ClusterTime, mut on_pruned: impl FnMut(K, V)) {
+        if self.order.len().max(PRUNED_PER_ENTRY) < self.order.capacity() / 4 {
+            self.order.shrink_to_fit();
+        }
         let mut forgotten = 0;
         let mut last = None;
         while let Some((at, key)) = self.order.front().copied() {

@@ -109,8 +109,7 @@ impl LockTable {
             .expect("the caller has seen the waiter");
         let former = std::mem::replace(&mut waiter.waiting.until, until);
         waiter.origins.add(attempt.origin);
-        self.indexes.timers.clear(former, ticket);
-        self.indexes.timers.set(until, ticket, &attempt.lock);
+        self.indexes.timers.reschedule(former, until, ticket, &attempt.lock);
         self.arrive(attempt.key, attempt.origin);
         self.waiter_outcome(attempt, ticket)
     }
@@ -251,8 +250,7 @@ impl LockTable {
         hold.lease = span.into();
         let ticket = hold.ticket;
         let grant = hold.grant(span, now);
-        self.indexes.timers.clear(former.deadline, ticket);
-        self.indexes.timers.set(span.deadline, ticket, lock);
+        self.indexes.timers.reschedule(former.deadline, span.deadline, ticket, lock);
         self.claim_with(key);
         CommandOutput::Granted(grant)
     }

@@ -176,8 +176,7 @@ impl LockTable {
             let former = std::mem::replace(&mut waiter.waiting.until, until);
             let ticket = waiter.ticket;
             if self.many.has_timer_at(&part.key) {
-                self.indexes.timers.clear(former, ticket);
-                self.indexes.timers.set(until, ticket, &part.lock);
+                self.indexes.timers.reschedule(former, until, ticket, &part.lock);
             }
             // The retry may have made the waiter present, and a replica that restores a snapshot would index it so.
             if self.cluster.version >= ClusterVersion::CONSISTENT_GRANT_ORDER {

@@ -69,7 +69,7 @@ impl LockTable {
         hold.mark_delivered(None);
         self.sessions.remove(session, ticket);
         self.clear_deadline(former, ticket);
-        self.set_deadline(Some(deadline), ticket, name);
+        self.set_deadline(Some(deadline), ticket, &self.stored_name(name));
     }
 
     /// The response to a release.

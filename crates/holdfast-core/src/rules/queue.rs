@@ -106,6 +106,6 @@ impl LockTable {
             .into(),
         };
         let waited_ms = self.now.since(waiter.waiting.since);
-        self.begin_hold(name, hold, needs_claim, Some(waited_ms));
+        self.begin_hold(&self.stored_name(name), hold, needs_claim, Some(waited_ms));
     }
 }

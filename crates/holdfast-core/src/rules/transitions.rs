@@ -150,7 +150,8 @@ impl LockTable {
 
     /// Updates the indexes after a change of a lock.
     pub(crate) fn reindex(&mut self, name: &LockName) {
-        let Some(lock) = self.locks.get(name) else { return };
+        let Some((name, lock)) = self.locks.get_key_value(name) else { return };
+        let name = &name.clone(); // The indexes share the stored name.
         let is_unused = lock.is_unused();
         let is_free = lock.holders.is_empty();
         // A free lock has a present waiter only if that waiter needs other locks too.

@@ -57,6 +57,12 @@ impl Timers {
         self.remove((at, ticket));
     }
 
+    /// Moves a deadline. It keeps its lock name, which shares memory with the table, unlike the name in a command.
+    pub(crate) fn reschedule(&mut self, from: ClusterTime, to: ClusterTime, ticket: Ticket, lock: &LockName) {
+        let lock = self.remove((from, ticket)).map_or_else(|| Some(lock.clone()), |timer| timer.lock);
+        self.insert(Timer { at: (to, ticket), lock });
+    }
+
     pub(crate) fn set_session(&mut self, at: ClusterTime, session: SessionId) {
         self.insert(Timer { at: (at, Ticket(session.0)), lock: None });
     }

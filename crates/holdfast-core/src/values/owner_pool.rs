@@ -19,14 +19,18 @@ pub(crate) struct OwnerPool {
 impl OwnerPool {
     /// Replaces the owner's string with the pooled copy, or adds it to the pool.
     pub(crate) fn intern(&mut self, owner: &mut Owner) {
-        if let Some(known) = self.texts.get(&owner.0) {
-            owner.0 = known.clone();
-            return;
-        }
-        if self.texts.len() == TEXTS_MAX {
+        if self.texts.len() == TEXTS_MAX && !self.texts.contains(&owner.0) {
             self.texts.clear();
         }
-        self.texts.insert(owner.0.clone());
+        self.intern_unbounded(owner);
+    }
+
+    /// Like [`Self::intern`], for a pool that is dropped soon.
+    pub(crate) fn intern_unbounded(&mut self, owner: &mut Owner) {
+        match self.texts.get(&owner.0) {
+            Some(known) => owner.0 = known.clone(),
+            None => drop(self.texts.insert(owner.0.clone())),
+        }
     }
 }
 

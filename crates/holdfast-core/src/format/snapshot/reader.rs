@@ -1,16 +1,21 @@
 //! Reads the records of a snapshot.
+//!
+//! A live table shares names, owners and metadata between its records, but a snapshot repeats them. The reader shares
+//! them again, or a node would need more memory after a restart than before it.
 
 use triomphe::Arc;
 
 use super::restore::restore;
 use super::{Body, Header, RECORD_LEN_MAX, Record, SnapshotError};
-use crate::events::event::Event;
+use crate::events::event::{Event, EventKind};
 use crate::keys::space::KeySpace;
 use crate::locks::lock::Lock;
+use crate::locks::many::MultiLock;
 use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::transactions::entry::{Entry, EntryExtras};
 use crate::transactions::key::Key;
+use crate::values::ids::AttemptKey;
 use crate::values::owner_pool::OwnerPool;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
@@ -69,11 +74,11 @@ impl SnapshotReader {
             Record::Lock(name, lock) => self.take_lock(name, lock, Vec::new())?,
             Record::LockWithSlots(name, lock, slots) => self.take_lock(name, lock, slots)?,
             Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
-            Record::MultiLock(key, many) => drop(body.many.insert(key, many)),
+            Record::MultiLock(key, many) => self.take_multi_lock(key, many),
             Record::Session(id, session) => drop(body.sessions.insert(id, session)),
             Record::EndedSession(id, ended) => drop(body.ended_sessions.insert(id, ended)),
-            Record::Event(event) => body.events.push_back(event),
-            Record::EventWithSlots(event, slots) => body.events.push_back(Event { slots, ..event }),
+            Record::Event(event) => self.take_event(event),
+            Record::EventWithSlots(event, slots) => self.take_event(Event { slots, ..event }),
             Record::ReopensSince(unix_ms) => body.reopens_since = Some(unix_ms),
             Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
             Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
@@ -103,12 +108,40 @@ impl SnapshotReader {
             return Err(SnapshotError::Malformed);
         }
         let mut slots = slots.into_iter();
-        for hold in Arc::make_mut(&mut lock).holders.iter_mut() {
-            self.owners.intern(&mut hold.owner);
+        let record = Arc::make_mut(&mut lock);
+        for hold in record.holders.iter_mut() {
+            self.owners.intern_unbounded(&mut hold.owner);
             hold.set_slots(slots.next().unwrap_or_default());
+        }
+        record.waiters_mut().for_each(|waiter| self.owners.intern_unbounded(&mut waiter.owner));
+        if let Some(done) = record.extras.get_mut().and_then(|extras| extras.cooldown.as_mut()?.done.as_mut())
+        {
+            self.owners.intern_unbounded(&mut done.owner);
         }
         self.body.locks.insert(name, lock);
         Ok(())
+    }
+
+    fn take_multi_lock(&mut self, key: AttemptKey, mut many: Arc<MultiLock>) {
+        for attempt in &mut Arc::make_mut(&mut many).parts {
+            if let Some((name, _)) = self.body.locks.get_key_value(&attempt.lock) {
+                attempt.lock = name.clone();
+            }
+        }
+        self.body.many.insert(key, many);
+    }
+
+    fn take_event(&mut self, mut event: Event) {
+        self.owners.intern_unbounded(&mut event.owner);
+        if let Some((name, lock)) = self.body.locks.get_key_value(&event.lock) {
+            event.lock = name.clone();
+            if let EventKind::Acquired { metadata, .. } = &mut event.what
+                && let Some(hold) = lock.holders.last().filter(|hold| hold.extras.metadata == *metadata)
+            {
+                *metadata = hold.extras.metadata.clone();
+            }
+        }
+        self.body.events.push_back(event);
     }
 
     fn take_key(
@@ -122,7 +155,7 @@ impl SnapshotReader {
         }
         Arc::make_mut(&mut entry).extras = extras;
         if let Some(redis_lock) = &mut Arc::make_mut(&mut entry).redis_lock {
-            self.owners.intern(&mut redis_lock.owner);
+            self.owners.intern_unbounded(&mut redis_lock.owner);
         }
         if_planted!(KeyTtlLostInSnapshot, Arc::make_mut(&mut entry).lease = None);
         self.keys.put(key, Some(entry));
