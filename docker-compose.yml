@@ -10,7 +10,7 @@ x-node: &node
   user: "65532:65532"
   read_only: true
   cap_drop: [ALL]
-  mem_limit: 2g
+  mem_limit: ${HOLDFAST_MEMORY_LIMIT:-2g}
   security_opt: ["no-new-privileges:true"]
   healthcheck:
     # Unset HOLDFAST_CERTS, so that an invalid new certificate file does not mark a working node as unhealthy.
@@ -35,6 +35,7 @@ x-environment: &environment
   HOLDFAST_CONFIG: /etc/holdfast/certs/holdfast.toml
   HOLDFAST_TLS: ${HOLDFAST_TLS:-}
   HOLDFAST_MAX_CLUSTER_VERSION: ${HOLDFAST_MAX_CLUSTER_VERSION:-}
+  HOLDFAST_TABLE_MAX_MEMORY: ${HOLDFAST_TABLE_MAX_MEMORY:-}
 
 # Only these services see the CA's key.
 x-certs: &certs

@@ -87,6 +87,23 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 17m
         exp_samples: [{labels: '{alertname="HoldfastMemoryNearlyOut"}', value: 1}]
+  - interval: 1m # HoldfastTableFull
+    input_series:
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="table_full"}', values: '0x10 1x10'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 12m
+        exp_samples: [{labels: '{alertname="HoldfastTableFull"}', value: 1}]
+  - interval: 1m # HoldfastTableNearlyFull
+    input_series:
+      - {series: 'holdfast_table_bytes{job="holdfast",instance="n1"}', values: '79x10 80x10'}
+      - {series: 'holdfast_table_bytes_max{job="holdfast",instance="n1"}', values: '100x20'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 13m
+        exp_samples: [{labels: '{alertname="HoldfastTableNearlyFull"}', value: 1}]
   - interval: 1m # HoldfastLogLinesLost
     input_series:
       - {series: 'holdfast_log_lines_dropped_total{job="holdfast",instance="n1"}', values: '7x20 8x20'}

@@ -58,6 +58,21 @@ groups:
           summary: "{{ $labels.instance }} is nearly out of memory"
           description: "More than 80% of the cgroup's memory limit is in use. At the limit, the operating system kills the process. Raise the limit, or find the clients with the most locks or connections."
           runbook: docs/operate/alerts.md#holdfastmemorynearlyout
+      - alert: HoldfastTableFull
+        expr: max by (job) (holdfast_warning{about="table_full"}) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The lock table of {{ $labels.job }} has reached its memory budget"
+          description: "New locks of all applications fail with no_space or OOM. Renewals and releases still work. Free the locks that have leaked, or raise the nodes' memory limit."
+          runbook: docs/operate/alerts.md#holdfasttablefull
+      - alert: HoldfastTableNearlyFull
+        expr: max by (job) (holdfast_table_bytes / (holdfast_table_bytes_max > 0)) >= 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The lock table of {{ $labels.job }} is filling up"
+          description: "{{ $value | humanizePercentage }} of the memory budget is in use. At 100%, new locks are rejected. Find the application that leaks locks, or raise the nodes' memory limit."
+          runbook: docs/operate/alerts.md#holdfasttablenearlyfull
       - alert: HoldfastLogLinesLost
         expr: increase(holdfast_log_lines_dropped_total[15m]) > 0
         labels: {severity: warning}

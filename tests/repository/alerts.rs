@@ -69,6 +69,7 @@ fn series_of(check: CheckKind) -> String {
         "redis_memory" => "holdfast_redis_key_bytes",
         "stalls" => "holdfast_stalls_total",
         "syncs" => "holdfast_log_sync_duration_seconds",
+        "table_memory" => "holdfast_table_bytes",
         "wall_clock" => "holdfast_wall_clock_ahead_seconds",
         subject => return format!("=\"{subject}\"}}"),
     };

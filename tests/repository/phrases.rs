@@ -16,6 +16,7 @@ const MATCHED: &[(&str, &str, &str)] = &[
     ("runbooks", "crates/holdfast-replica/src/membership/other_clusters.rs", "\"split brain"),
     ("test scripts", "crates/holdfast/src/commands/tools/check.rs", "\"clean: "),
     ("replace-volume", "crates/holdfast-replica/src/membership/members.rs", "is no member"),
+    ("the command line", "crates/holdfast-replica/src/propose/error.rs", "low on memory"),
     ("top", "crates/holdfast-replica/src/requests/cluster_health.rs", "the others may still serve\""),
     ("the command line", "crates/holdfast-server/src/routes/router.rs", "\"There is nothing at this path"),
     ("the command line", "crates/holdfast-replica/src/runtime/directory_refusal.rs", "has diverged"),

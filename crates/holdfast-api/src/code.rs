@@ -57,7 +57,7 @@ pub enum ErrorCode {
     AlreadyDone,
     /// No leader with a quorum is known; nothing was changed.
     NoLeader,
-    /// The cluster is short of disk space; nothing was changed.
+    /// The cluster is short of disk space or memory; nothing was changed.
     NoSpace,
     /// The request may have been applied.
     UnknownOutcome,
@@ -245,7 +245,7 @@ impl ErrorCode {
             Self::SessionFull => "The session is full",
             Self::AlreadyDone => "A run was already completed in this period",
             Self::NoLeader => "No leader is available",
-            Self::NoSpace => "The cluster is low on disk space",
+            Self::NoSpace => "The cluster is low on disk space or memory",
             Self::UnknownOutcome => "The request may have been applied",
             Self::Internal => "Internal server error",
             Self::Unsafe => "The change is unsafe",

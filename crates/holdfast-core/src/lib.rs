@@ -64,6 +64,7 @@ pub use values::caller::{Caller, CallerName, Quota, QuotaKind, Usage};
 pub use values::host::{covers_owner, host_of};
 pub use values::ids::{AttemptKey, ClusterId, Fence, NodeId, Origin, SessionId, SessionKey, StorageId};
 pub use values::lock_list::{AttemptRef, Item, LockList, LockListError, MANY_MAX, OfLock};
+pub use values::memory::{Growth, TableMemory, format_bytes};
 pub use values::owner::Owner;
 pub use values::prefixes::{OwnedPrefixes, Ownership, Prefix, Prefixes, PrefixesError};
 pub use values::share::{LIMIT_MAX, Limit, Permits, PermitsError, Share};

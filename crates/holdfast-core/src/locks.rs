@@ -6,6 +6,7 @@ pub(crate) mod hold;
 pub(crate) mod holders;
 pub(crate) mod lock;
 pub(crate) mod many;
+pub(crate) mod memory;
 pub(crate) mod origins;
 pub(crate) mod pools;
 pub(crate) mod presence;

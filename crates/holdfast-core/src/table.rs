@@ -15,6 +15,7 @@ use crate::locks::cooldown::CooldownTimers;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLockIndex;
+use crate::locks::memory::RecordBytes;
 use crate::locks::pools::Pools;
 use crate::locks::presence::Nodes;
 use crate::locks::tombstone::Tombstones;
@@ -101,6 +102,8 @@ pub(crate) struct Indexes {
     /// The slots in use.
     pub(crate) pools: Pools,
     pub(crate) owners: OwnerPool,
+    /// For [`LockTable::memory`]. No rule reads it.
+    pub(crate) bytes: RecordBytes,
 }
 
 /// The state of the log entry that is being applied. A snapshot leaves it out.

@@ -5,6 +5,7 @@ pub(crate) mod caller;
 pub(crate) mod host;
 pub(crate) mod ids;
 pub(crate) mod lock_list;
+pub(crate) mod memory;
 pub(crate) mod owner;
 pub(crate) mod owner_pool;
 pub(crate) mod prefixes;

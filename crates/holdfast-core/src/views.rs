@@ -9,6 +9,7 @@ pub(crate) mod key_prefixes;
 pub(crate) mod keys;
 pub(crate) mod lock_report;
 pub(crate) mod locks;
+mod memory;
 pub(crate) mod options;
 pub(crate) mod progress;
 pub(crate) mod redis_waiters;

@@ -36,7 +36,7 @@ pub use crate::windows::{descriptors_max, host_name, since_boot};
 pub use crate::{
     clock::since_boot,
     descriptors::{descriptors_max, raise_descriptor_limit},
-    host::host_name,
+    host::{host_name, physical_memory},
     process::Process,
     stat::{FileId, ProcessStat, file_id},
     thread_time::thread_time,

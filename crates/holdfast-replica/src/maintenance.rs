@@ -5,4 +5,6 @@ pub(crate) mod comparison;
 pub(crate) mod elections;
 pub(crate) mod faulty_leader;
 pub(crate) mod leader_probe;
+pub(crate) mod memory_budget;
 pub(crate) mod missing_files;
+pub(crate) mod tombstones;

@@ -4,6 +4,7 @@ mod address;
 mod audit;
 mod duration;
 mod issuers;
+mod memory;
 mod options;
 mod otel;
 mod redis;
@@ -26,6 +27,7 @@ use holdfast_tls::NodeTls;
 pub use self::duration::parse_duration;
 pub(crate) use self::issuers::parse_key_url;
 pub use self::issuers::{IssuerConfig, KeyLocation};
+pub use self::memory::TableBudget;
 pub use self::options::ServeOptions;
 pub use self::otel::OtelVariables;
 pub use self::redis::{PortConfig, RedisConfig};
@@ -87,6 +89,8 @@ pub struct ServeConfig {
     pub peer_advertise: Option<String>,
     /// The node's data directory.
     pub data_dir: PathBuf,
+    /// The lock table's memory budget.
+    pub table_budget: TableBudget,
     /// The ids and peer addresses of the initial members. Empty for a single-node cluster.
     pub initial_cluster: Vec<(u64, String)>,
     /// Base URLs of members of the cluster to join, if the directory is empty.

@@ -16,7 +16,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 
 use self::certs::DevCerts;
 use self::stored::PortLayout;
-use crate::config::ServeOptions;
+use crate::config::{ServeOptions, TableBudget};
 use crate::error::ServeError;
 use crate::listener::sockets::{Listeners, bind, bind_all, bind_optional, listen_error};
 use crate::node::Node;
@@ -46,6 +46,8 @@ pub struct DevOptions {
     pub timing: Timing,
     /// `PREFIX,PREFIX,…`: the name prefixes by which metrics group locks.
     pub metrics_prefixes: Option<String>,
+    /// The lock table's memory budget, such as `512MiB`, or `off`.
+    pub table_max_memory: Option<String>,
     /// Whether the nodes require TLS, with a CA in the data directory.
     pub secure: bool,
 }
@@ -59,6 +61,7 @@ impl Default for DevOptions {
             data_dir: None,
             timing: Timing::default(),
             metrics_prefixes: None,
+            table_max_memory: None,
             secure: false,
         }
     }
@@ -96,6 +99,7 @@ pub async fn dev_cluster(options: DevOptions) -> Result<DevCluster, ServeError> 
         prepared.map_err(|panic| ServeError::Directory(panic.into()))??;
     let shared = ServeOptions {
         metrics_prefixes: options.metrics_prefixes,
+        table_max_memory: options.table_max_memory,
         certs: certs.as_ref().map(|certs| certs.node.clone()),
         ..ServeOptions::default()
     };
@@ -214,6 +218,9 @@ async fn start_all(
         config.initial_cluster.clone_from(&members);
         config.timing = timing;
         config.allows_flush = true;
+        if let TableBudget::Derived { nodes } = &mut config.table_budget {
+            *nodes = members.len() as u64;
+        }
         starts.push(Node::start(config, listeners));
     }
     try_join_all(starts).await

@@ -225,7 +225,11 @@ fn resolved(before: &Problems, now: &Problems) -> Vec<(&'static str, &'static st
 
 /// Whether the problem that `earlier` reported continues as `later`.
 fn is_later_stage(earlier: CheckKind, later: CheckKind) -> bool {
-    earlier.subject() == later.subject() || (earlier, later) == (CheckKind::Syncs, CheckKind::DiskHangs)
+    earlier.subject() == later.subject()
+        || matches!(
+            (earlier, later),
+            (CheckKind::Syncs, CheckKind::DiskHangs) | (CheckKind::TableMemory, CheckKind::TableFull)
+        )
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 
 pub use self::liveness::Liveness;
 use self::ports::{ClientPorts, RedisSockets};
-use crate::config::{BackupPlan, ServeConfig};
+use crate::config::{BackupPlan, ServeConfig, TableBudget};
 use crate::error::ServeError;
 use crate::http::{App, Http, PageHosts, RequestLog};
 use crate::issuer_keys::IssuerKeys;
@@ -153,6 +153,7 @@ impl Node {
             max_cluster_version: config.max_cluster_version,
             announced,
             timing: config.timing,
+            table_bytes_max: config.table_budget.bytes(),
             version: version.into(),
             supported_versions: VersionRange::SUPPORTED,
             metric_prefixes: config.metric_prefixes,
@@ -179,6 +180,7 @@ impl Node {
         tasks.spawn(async move { upstream.maintain().await });
         let service = app.service.clone();
         tasks.spawn(async move { match service.follow_issuers(issuer_keys).await {} });
+        tasks.spawn(follow_memory_limit(app.service.clone(), config.table_budget));
         let health_port = http_port(routes::health_router(&app), &transport);
         tasks.spawn(auxiliary::serve(health_listeners, health_port));
         let redis = addresses.redis.is_some().then(|| {
@@ -314,6 +316,16 @@ impl Node {
         }
         tracing::info!(node_id = service.node_id(), "stopped");
         Ok(())
+    }
+}
+
+/// Updates the lock table's budget when the memory limit of the running node changes.
+async fn follow_memory_limit(service: Arc<Service>, budget: TableBudget) -> Infallible {
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if let Ok(bytes) = tokio::task::spawn_blocking(move || budget.bytes()).await {
+            service.set_table_bytes_max(bytes);
+        }
     }
 }
 

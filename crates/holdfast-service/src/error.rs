@@ -104,7 +104,7 @@ fn code_of(failure: &CallFailure) -> ErrorCode {
                 ErrorCode::NoLeader
             }
             RequestError::UnknownOutcome(_) => ErrorCode::UnknownOutcome,
-            RequestError::NoSpace(_) => ErrorCode::NoSpace,
+            RequestError::NoSpace(_) | RequestError::TableFull { .. } => ErrorCode::NoSpace,
             RequestError::UpgradePending { .. } => ErrorCode::UpgradePending,
         },
     }

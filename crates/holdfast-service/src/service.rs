@@ -134,6 +134,11 @@ impl Service {
         warnings
     }
 
+    /// Replaces this node's memory budget for the lock table.
+    pub fn set_table_bytes_max(&self, bytes: Option<u64>) {
+        self.replica.set_table_bytes_max(bytes);
+    }
+
     /// Updates what this node reports to the members. Call it once a second.
     pub fn publish_vitals(&self, warnings: &[Warning]) {
         let (status, now, backups) = (self.status(), SystemTime::now(), self.backups.summary());

@@ -53,6 +53,7 @@ impl Node {
             metric_prefixes: Default::default(),
             tls: None,
             skip_entries: Vec::new(),
+            table_bytes_max: None,
             leader_priority: 0,
             max_cluster_version: None,
         };

@@ -212,6 +212,7 @@ impl World {
                 log_disk_stats: Arc::new(DiskStats::default()),
                 peer_stats: Arc::default(),
                 timing: Timing::default(),
+                table_bytes_max: None,
                 leader_priority,
                 max_cluster_version: None,
                 housekeeping: Housekeeping {

@@ -37,6 +37,7 @@ async fn replica_of(cluster: &Cluster, id: u64) -> NodeReplica {
         metric_prefixes: Default::default(),
         tls: None,
         skip_entries: Vec::new(),
+        table_bytes_max: None,
         leader_priority: 0,
         max_cluster_version: None,
     };

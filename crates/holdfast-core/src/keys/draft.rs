@@ -50,7 +50,7 @@ pub struct Draft {
     pub(super) read_bytes: usize,
     size: Size,
     /// Counts the calls of [`Draft::begin_command`].
-    command: u32,
+    pub(super) command: u32,
     /// Whether the draft has read the clock or a TTL.
     reads_clock: bool,
     reads_unix_time: bool,

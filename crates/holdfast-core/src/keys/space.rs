@@ -36,6 +36,8 @@ pub(crate) struct KeySpace {
     pub(crate) expiring: [u32; DATABASES as usize],
     /// The cost of all keys. Derived.
     pub(crate) bytes: u64,
+    /// The estimated memory of all keys. Derived.
+    pub(crate) memory: u64,
     /// The changes of the entry that is being applied.
     pub(crate) changes: Vec<(u64, KeyChange)>,
 }
@@ -110,6 +112,7 @@ impl KeySpace {
         let db = usize::from(key.db());
         self.lens[db] += 1;
         self.bytes += entry.cost(key);
+        self.memory += entry.memory(key);
         if let Some(at) = entry.deadline() {
             self.expiring[db] += 1;
             self.deadlines.insert((at, key.clone()));
@@ -120,6 +123,7 @@ impl KeySpace {
         let db = usize::from(key.db());
         self.lens[db] -= 1;
         self.bytes -= entry.cost(key);
+        self.memory -= entry.memory(key);
         if let Some(at) = entry.deadline() {
             self.expiring[db] -= 1;
             self.deadlines.remove(&(at, key.clone()));
@@ -177,7 +181,7 @@ impl KeySpace {
             }
         }
         compare_fields! { self, rebuilt;
-            equal: entries, state, deadlines, redis_locks, lens, expiring, bytes, changes;
+            equal: entries, state, deadlines, redis_locks, lens, expiring, bytes, memory, changes;
         }
     }
 }

@@ -4,6 +4,10 @@ use crate::keys::draft::{Checkpoint, Draft, FIRST_FENCE};
 use crate::transactions::effect::{Change, Effect, Expiry};
 use crate::transactions::key::Key;
 use crate::transactions::limits::RELEASE_BYTES_MAX;
+use crate::values::memory::Growth;
+
+/// The length of the longest counter. Releasing a permit of a semaphore can add a digit to one.
+const COUNTER_BYTES_MAX: u64 = 20;
 
 impl Draft {
     /// Whether the draft has any effects.
@@ -24,10 +28,34 @@ impl Draft {
 
     /// Whether the draft acquires a Redis lock or needs more space. Growth is ignored if it also deletes a key, as in a release.
     pub fn adds_state(&self) -> bool {
-        let deletes =
-            |(key, entry): (&Key, &Option<_>)| entry.is_none() && self.source.entries.contains_key(key);
-        let grows = self.overlay.bytes > self.source.bytes && !self.overlay.written.iter().any(deletes);
+        let grows = self.overlay.bytes > self.source.bytes && !self.deletes_a_key();
         grows || self.overlay.next_redis_lock.fence > FIRST_FENCE
+    }
+
+    /// How the draft grows the table.
+    ///
+    /// Only a single command, script or transaction counts as a holder's, so that other writes cannot pass by sharing a
+    /// pipeline with a renewal. After a rejection, the commands of a pipeline run one by one.
+    pub fn growth(&self) -> Growth {
+        if self.taken().any(|key| self.taker(key).is_none()) {
+            return Growth::NewState;
+        }
+        match self.overlay.bytes.saturating_sub(self.source.bytes) {
+            0 => Growth::None,
+            _ if self.command > 1 => Growth::NewState,
+            added if added <= COUNTER_BYTES_MAX => Growth::ForHolder,
+            added if added <= RELEASE_BYTES_MAX && (self.changes_a_redis_lock() || self.deletes_a_key()) => {
+                Growth::ForHolder
+            }
+            _ => Growth::NewState,
+        }
+    }
+
+    fn deletes_a_key(&self) -> bool {
+        self.overlay
+            .written
+            .iter()
+            .any(|(key, entry)| entry.is_none() && self.source.entries.contains_key(key))
     }
 
     /// Whether the draft has acquired a Redis lock since the checkpoint and still holds it.

@@ -51,6 +51,11 @@ impl MultiLockIndex {
             })
     }
 
+    /// The number of locks in all attempts.
+    pub(crate) fn lock_count(&self) -> usize {
+        self.of.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }

@@ -18,7 +18,7 @@ use crate::values::owner::Owner;
 pub const TOMBSTONE_TTL_MS: u64 = 75_000;
 /// About how many tombstones one entry prunes, which bounds the first entry after a long pause. It is twice what a
 /// batch can add, so memory does not grow under load.
-const PRUNED_PER_ENTRY: usize = 1_024;
+pub(crate) const PRUNED_PER_ENTRY: usize = 1_024;
 
 /// The record of an ended attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,6 +150,10 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
                 last = Some(at);
             }
         }
+    }
+
+    pub(crate) fn first_expiry(&self) -> Option<ClusterTime> {
+        self.order.front().map(|(at, _)| at.after(TOMBSTONE_TTL_MS))
     }
 
     pub(crate) fn map(&self) -> &OrdMap<K, V> {

@@ -55,14 +55,15 @@ impl Waits {
         }
     }
 
-    pub(crate) fn remove(&mut self, lock: &LockName, waiter: &Waiter) {
-        self.by_key.remove(&waiter.key);
+    /// Returns whether the waiter was indexed.
+    pub(crate) fn remove(&mut self, lock: &LockName, waiter: &Waiter) -> bool {
         if let Some(party) = Party::of_waiter(waiter) {
             self.by_party.remove(&(party, waiter.ticket));
         }
         if !self.for_many.is_empty() {
             self.for_many.remove(&(lock.clone(), waiter.ticket));
         }
+        self.by_key.remove(&waiter.key).is_some()
     }
 
     /// The ticket that an attempt waits with.

@@ -6,6 +6,7 @@ use crate::commands::outcome::{CommandOutput, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::cooldown::{Cooldown, Done};
 use crate::locks::hold::Hold;
+use crate::locks::memory::{completed_run_bytes, lock_delay_bytes};
 use crate::table::LockTable;
 use crate::time::hold_options::HoldOptions;
 use crate::time::units::ClusterTime;
@@ -25,8 +26,11 @@ impl LockTable {
         let former = lock.delayed_until();
         if former.is_none_or(|former| former < until) {
             lock.change_cooldown(|cooldown| cooldown.delayed_until = Some(until));
-            self.indexes.cooldown.delays.extend([(until, name.clone())]);
-            former.map(|former| self.indexes.cooldown.delays.remove(&(former, name.clone())));
+            self.indexes.cooldown.delays.insert((until, self.stored_name(name)));
+            match former {
+                Some(former) => drop(self.indexes.cooldown.delays.remove(&(former, name.clone()))),
+                None => self.indexes.bytes.lock_delays += lock_delay_bytes(name),
+            }
         }
     }
 
@@ -37,17 +41,21 @@ impl LockTable {
         let Some(period_ms) = hold.options().and_then(|options| options.period_ms()) else { return };
         let until = hold.granted_at.after(period_ms);
         let done = Done { owner: hold.owner.clone(), fence: hold.fence, at: self.now, until };
-        let former = self.locks.get(name).and_then(|lock| lock.done()).map(|done| done.until);
-        if until <= self.now || former.is_some_and(|former| former > until) {
+        let former = self.locks.get(name).and_then(|lock| lock.done());
+        if until <= self.now || former.is_some_and(|former| former.until > until) {
             return;
         }
+        if let Some(former) = former {
+            self.indexes.cooldown.periods.remove(&(former.until, name.clone()));
+            self.indexes.bytes.completed_runs -= completed_run_bytes(name, &former.owner);
+        }
+        self.indexes.bytes.completed_runs += completed_run_bytes(name, &done.owner);
         let lock = self.lock_entry(name);
         lock.change_cooldown(|cooldown| cooldown.done = Some(done));
         let is_one = |options: &HoldOptions| options.period_ms().is_some();
         let waiting = lock.waiters().filter(|waiter| waiter.options.as_deref().is_some_and(is_one));
         let finished: Vec<_> = waiting.map(|waiter| waiter.ticket).collect();
-        former.map(|former| self.indexes.cooldown.periods.remove(&(former, name.clone())));
-        self.indexes.cooldown.periods.extend([(until, name.clone())]);
+        self.indexes.cooldown.periods.insert((until, self.stored_name(name)));
         for ticket in finished {
             let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
             self.end_wait(name, waiter.expect("the waiter is queued"), Cause::AlreadyDone);
@@ -61,6 +69,7 @@ impl LockTable {
     pub(crate) fn clear_run(&mut self, name: &LockName, fence: Fence) -> CommandOutput {
         let done = self.locks.get(name).and_then(|lock| lock.done()).filter(|done| done.fence == fence);
         let Some(done) = done else { return CommandOutput::Left { count: 0 } };
+        self.indexes.bytes.completed_runs -= completed_run_bytes(name, &done.owner);
         self.indexes.cooldown.periods.remove(&(done.until, name.clone()));
         self.lock_entry(name).change_cooldown(|cooldown| cooldown.done = None);
         self.grant_next(name);
@@ -101,13 +110,16 @@ impl LockTable {
     pub(crate) fn end_cooldown_of(&mut self, name: &LockName, at: ClusterTime) {
         let Some(lock) = self.locks.get_mut(name).map(Arc::make_mut) else { return };
         let timers = &mut self.indexes.cooldown;
+        let bytes = &mut self.indexes.bytes;
         lock.extras.change(|extras| {
             let Some(cooldown) = &mut extras.cooldown else { return };
             if let Some(until) = cooldown.delayed_until.take_if(|until| *until <= at) {
                 timers.delays.remove(&(until, name.clone()));
+                bytes.lock_delays -= lock_delay_bytes(name);
             }
             if let Some(done) = cooldown.done.take_if(|done| done.until <= at) {
                 timers.periods.remove(&(done.until, name.clone()));
+                bytes.completed_runs -= completed_run_bytes(name, &done.owner);
             }
             extras.cooldown.take_if(|cooldown| **cooldown == Cooldown::default());
         });

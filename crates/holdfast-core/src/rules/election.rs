@@ -17,6 +17,7 @@ use crate::events::cause::Cause;
 use crate::events::event::EventKind;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
+use crate::locks::memory::hold_bytes;
 use crate::locks::waiter::Waiter;
 use crate::planted::{Bug, planted};
 use crate::table::LockTable;
@@ -34,11 +35,13 @@ impl LockTable {
         };
         // A proclamation proves that the client knows of the grant.
         hold.mark_delivered(None);
+        let former_bytes = hold_bytes(name, hold);
         let is_news = hold.extras.metadata != *metadata;
         if is_news {
             hold.set_metadata(metadata.clone());
         }
         let hold = hold.clone();
+        self.indexes.bytes.holds = self.indexes.bytes.holds - former_bytes + hold_bytes(name, &hold);
         let grant = self.grant_of(&hold);
         if is_news {
             let what = EventKind::Changed { fence: grant.fence, metadata: metadata.clone() };

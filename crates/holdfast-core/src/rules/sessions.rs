@@ -9,6 +9,7 @@ use crate::commands::op::{Acquire, SessionRef};
 use crate::commands::outcome::{CommandOutput, Outcome, Rejection, SessionGrant};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
+use crate::locks::memory::session_bytes;
 use crate::locks::tombstone::TOMBSTONE_TTL_MS;
 use crate::sessions::session::{EndedSession, Session};
 use crate::table::LockTable;
@@ -28,6 +29,7 @@ impl LockTable {
         let Some(id) = self.sessions.id_of(&key, self.now) else {
             self.callers.check(owner, QuotaKind::Sessions, 1)?;
             self.callers.count(owner, |usage| usage.sessions += 1);
+            self.indexes.bytes.sessions += session_bytes(owner);
             let id = SessionId(self.next_ticket().0);
             let session = Session { key, owner: owner.clone(), span: LeaseSpan::begin(self.now, ttl) };
             self.indexes.timers.set_session(session.span.deadline, id);
@@ -72,6 +74,7 @@ impl LockTable {
         let (session, contents) = self.sessions.take(id).expect("the session to close exists");
         self.indexes.timers.clear_session(session.span.deadline, id);
         self.callers.count(&session.owner, |usage| usage.sessions -= 1);
+        self.indexes.bytes.sessions -= session_bytes(&session.owner);
         let released = contents.holds.len() as u64;
         let mut changed = BTreeSet::new();
         for (ticket, lock) in contents.waits {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::events::cause::Cause;
 use crate::events::event::{Event, EventKind};
 use crate::locks::hold::Hold;
+use crate::locks::memory::{hold_bytes, waiter_bytes};
 use crate::locks::tombstone::Tombstone;
 use crate::locks::waiter::Waiter;
 use crate::sessions::session::ForcedHold;
@@ -30,6 +31,7 @@ impl LockTable {
             hold.lease = hold.within_max(own).into();
         }
         self.indexes.owners.intern(&mut hold.owner);
+        self.indexes.bytes.holds += hold_bytes(name, &hold);
         self.assign_slots(name, &mut hold);
         self.set_deadline(hold.own_deadline(), hold.ticket, name);
         self.sessions.add_hold(hold.lease.session(), hold.ticket, name);
@@ -55,6 +57,7 @@ impl LockTable {
     /// Finishes a hold that was already removed from its lock.
     pub(crate) fn end_hold(&mut self, name: &LockName, mut hold: Hold, cause: Cause) {
         self.clear_deadline(hold.own_deadline(), hold.ticket);
+        self.indexes.bytes.holds -= hold_bytes(name, &hold);
         self.indexes.pools.free(name, &hold.extras.slots);
         self.start_delay(name, &hold, cause);
         self.sessions.remove(hold.lease.session(), hold.ticket);
@@ -79,6 +82,7 @@ impl LockTable {
             self.indexes.timers.set(waiter.waiting.until, waiter.ticket, name);
         }
         self.indexes.waits.insert(name, &waiter, &self.many);
+        self.indexes.bytes.waiters += waiter_bytes(name, &waiter);
         self.sessions.add_wait(waiter.requested.session(), waiter.ticket, name);
         let lock = self.lock_entry(name);
         lock.adopt_limit(waiter.share);
@@ -114,7 +118,9 @@ impl LockTable {
     /// Removes a waiter from the indexes.
     fn unindex_waiter(&mut self, name: &LockName, waiter: &Waiter) {
         self.indexes.timers.clear(waiter.waiting.until, waiter.ticket);
-        self.indexes.waits.remove(name, waiter);
+        if self.indexes.waits.remove(name, waiter) {
+            self.indexes.bytes.waiters -= waiter_bytes(name, waiter);
+        }
         self.sessions.remove(waiter.requested.session(), waiter.ticket);
     }
 

@@ -71,6 +71,10 @@ impl Sessions {
         self.ended.insert(id, ended);
     }
 
+    pub(crate) fn first_tombstone_expiry(&self) -> Option<ClusterTime> {
+        self.ended.first_expiry()
+    }
+
     pub(crate) fn prune(&mut self, now: ClusterTime) {
         let by_key = &mut self.by_key;
         self.ended.prune(now, |id, ended| {

@@ -14,6 +14,7 @@ use crate::transactions::limits::{COLLECTION_BYTES_MAX, ELEMENTS_MAX};
 use crate::transactions::value::{SortedSet, Value};
 use crate::values::caller::CallerName;
 use crate::values::ids::Fence;
+use crate::values::memory::string_bytes;
 use crate::values::owner::Owner;
 use crate::values::work;
 
@@ -183,6 +184,15 @@ impl Entry {
     /// The bytes counted towards the size limit of the key space.
     pub(crate) fn cost(&self, key: &Key) -> u64 {
         KEY_COST + key.name().len() as u64 + self.value_cost
+    }
+
+    /// Estimates the key's memory. The cost is a replicated rule, and leaves out owners and the allocator's rounding.
+    pub(crate) fn memory(&self, key: &Key) -> u64 {
+        let as_lock = self.redis_lock.as_ref().map_or(0, |redis_lock| {
+            let has_own_name = key.db() == 0 && key.name().is_ascii();
+            redis_lock.owner.memory() + if has_own_name { 0 } else { string_bytes(key.name().len()) }
+        });
+        self.cost(key) * 5 / 4 + as_lock + self.caller().map_or(0, |caller| string_bytes(caller.len()))
     }
 
     /// Whether an entry from a snapshot is within the limits.

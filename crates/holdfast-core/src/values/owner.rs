@@ -8,6 +8,7 @@ use arcstr::ArcStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::values::caller::CallerName;
+use crate::values::memory::string_bytes;
 use crate::values::text::{Checked, NameError, check_text};
 
 /// Delimits the caller's name after the label. Labels and names cannot contain control characters.
@@ -54,6 +55,11 @@ impl Owner {
             text.push(SEPARATOR);
         }
         Self(text.into())
+    }
+
+    /// The memory of the label and the caller, if no other record shares them.
+    pub(crate) fn memory(&self) -> u64 {
+        string_bytes(self.0.len())
     }
 
     fn decode(text: &str) -> Result<Self, NameError> {

@@ -1,6 +1,7 @@
 //! Passes applied entries to waiters, claims, counters and readers.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use holdfast_core::keys::KeyChange;
@@ -38,6 +39,8 @@ pub(crate) struct Effects {
     /// Notifies only of deadlines before the tick task's next wakeup.
     pub(crate) schedule: Watched<Schedule>,
     pub(crate) last_event: Watched<u64>,
+    /// The table's estimated memory.
+    pub(crate) table_bytes: AtomicU64,
     pub(crate) pacing: Arc<Pacing>,
     pub(crate) version: Watched<ClusterVersion>,
     pub(crate) access: Watched<AccessPolicy>,
@@ -55,6 +58,7 @@ impl Effects {
             term_and_fence_advance: Watched::new((0, false)),
             schedule: Watched::new(Schedule::default()),
             last_event: Watched::new(0),
+            table_bytes: 0.into(),
             pacing,
             version: Watched::new(ClusterVersion::FIRST),
             access: Watched::new(AccessPolicy::default()),
@@ -80,6 +84,7 @@ impl Effects {
     fn advance(&self, position: Position, table: &LockTable) {
         // Publish the policy first, so that a node that reports an index already enforces the policy at that index.
         self.publish_access(table);
+        self.table_bytes.store(table.memory().total(), Ordering::Relaxed);
         self.progress.change(|progress| {
             if position.term != progress.position.term {
                 progress.term_before = progress.position.term;

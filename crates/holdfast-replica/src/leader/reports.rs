@@ -1,6 +1,7 @@
 //! Status reports that nodes request from each other.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -13,7 +14,9 @@ use crate::apply::effects::Effects;
 use crate::leader::peer_contacts::{Direction, PeerContacts};
 use crate::leader::stalled_followers::{FollowerProgress, STALLED_AFTER};
 use crate::network::PeerStats;
-use crate::network::messages::{self, Candidacy, DiskHealth, NodeReport, RaftState, Stalled, Vitals};
+use crate::network::messages::{
+    self, Candidacy, DiskHealth, NodeReport, RaftState, Stalled, TableSize, Vitals,
+};
 use crate::raft::consensus::Consensus;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
@@ -57,6 +60,10 @@ impl<R: Runtime> Reports<R> {
             stalled: self.followers.stalled(),
             plain_callers: self.peer_stats.plain_callers.list(),
             vitals: self.vitals.lock().expect("no holder panics").clone(),
+            table: Some(TableSize {
+                bytes: self.effects.table_bytes.load(Ordering::Relaxed),
+                bytes_max: self.node.table_bytes_max.get(),
+            }),
             candidacy: Some(Candidacy {
                 priority: self.node.leader_priority,
                 boot: self.node.boot,

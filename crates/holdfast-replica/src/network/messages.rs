@@ -110,6 +110,16 @@ pub(crate) struct NodeReport {
     /// The operator's cap on the cluster version. Encoded after `candidacy`.
     #[serde(skip)]
     pub(crate) max_cluster_version: Option<ClusterVersion>,
+    /// Encoded after `max_cluster_version`.
+    #[serde(skip)]
+    pub(crate) table: Option<TableSize>,
+}
+
+/// The estimated memory of a node's lock table, and the node's own budget for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TableSize {
+    pub(crate) bytes: u64,
+    pub(crate) bytes_max: Option<u64>,
 }
 
 /// The part of a status report that is used to choose the preferred leader.
@@ -169,6 +179,7 @@ impl NodeReport {
                     &self.vitals,
                     self.candidacy,
                     self.max_cluster_version,
+                    self.table,
                 ))
             }
             (true, true) => Bytes::new(),
@@ -187,7 +198,8 @@ impl NodeReport {
         let (plain_callers, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         let (vitals, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
         let (candidacy, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
-        let max_cluster_version = decode(rest).unwrap_or_default();
+        let (max_cluster_version, rest) = postcard::take_from_bytes(rest).unwrap_or_default();
+        let table = decode(rest).unwrap_or_default();
         Some(Self {
             disk_health: Some(disk_health),
             stalled,
@@ -195,6 +207,7 @@ impl NodeReport {
             vitals,
             candidacy,
             max_cluster_version,
+            table,
             ..report
         })
     }
@@ -337,6 +350,7 @@ mod tests {
             vitals: None,
             candidacy: None,
             max_cluster_version: None,
+            table: None,
         };
         let disk_health = Some(DiskHealth { is_stuck: true, sync_us: 200_000 });
         let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
@@ -344,7 +358,8 @@ mod tests {
             vec![PlainCaller { address: [10, 0, 0, 1].into(), caller: None, last_seen_ms: 5 }];
         let vitals = Some(Vitals { free_bytes: 7, ..Vitals::default() });
         let candidacy = Some(Candidacy { priority: -1, boot: 2, declines: false, is_pinned: true });
-        let new = NodeReport { disk_health, stalled, plain_callers, vitals, candidacy, ..old.clone() };
+        let table = Some(TableSize { bytes: 5, bytes_max: Some(1 << 30) });
+        let new = NodeReport { disk_health, stalled, plain_callers, vitals, candidacy, table, ..old.clone() };
         assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
         assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
         let capped = NodeReport { max_cluster_version: Some(ClusterVersion(6)), ..new.clone() };

@@ -1,7 +1,8 @@
 //! Why a call failed.
 
-use holdfast_core::{ClusterVersion, Rejection};
+use holdfast_core::{ClusterVersion, Rejection, format_bytes};
 
+use crate::runtime::env::NodeId;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::overload::Overload;
 
@@ -28,6 +29,17 @@ pub enum RequestError {
     /// The disk is nearly full. The request had no effect.
     #[error("this cluster is low on disk space: {0}")]
     NoSpace(String),
+    /// The lock table has reached its memory budget. The request had no effect.
+    #[error(
+        "this cluster is low on memory: the lock table has reached the budget of node {node}, which is {}",
+        format_bytes(*budget_bytes)
+    )]
+    TableFull {
+        /// The node with the smallest budget.
+        node: NodeId,
+        /// Its budget.
+        budget_bytes: u64,
+    },
     /// The node is overloaded. The request had no effect, and is safe to retry.
     #[error("this node is overloaded: {0}")]
     Overloaded(Overload),

@@ -52,6 +52,8 @@ checks! {
     CertificateExpired "certificate_expired" Degraded Unsafe Some("HoldfastCertificateNearlyExpired");
     Followers          "followers"           Degraded Unsafe Some("HoldfastFollowerStalled");
     Lag                "lag"                 Degraded Unsafe Some("HoldfastAppliesLate");
+    TableFull          "table_full"          Degraded Safe   Some("HoldfastTableFull");
+    TableMemory        "table_memory"        Degraded Safe   Some("HoldfastTableNearlyFull");
     RedisFull          "redis_full"          Degraded Safe   Some("HoldfastRedisFull");
     RedisStrayWrites   "redis_stray_writes"  Degraded Safe   Some("HoldfastRedisStrayWrites");
     RedisUpstream      "redis_upstream"      Degraded Safe   Some("HoldfastRedisUpstreamUnusable");

@@ -5,7 +5,7 @@ use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_core::{ClusterTime, CommandOutput, Op, Rejection};
+use holdfast_core::{ClusterTime, CommandOutput, LockTable, Op, Rejection};
 use openraft_rt::Instant as _;
 use tokio::sync::Semaphore;
 
@@ -16,6 +16,7 @@ use crate::leader::reports::Reports;
 use crate::maintenance::background::Housekeeper;
 use crate::maintenance::comparison::Comparison;
 use crate::maintenance::elections::Elections;
+use crate::maintenance::memory_budget::MemoryBudget;
 use crate::membership::boots::BootTracker;
 use crate::membership::bootstrap::Bootstrap;
 use crate::membership::members::Members;
@@ -65,6 +66,7 @@ pub(crate) struct Components<R: Runtime> {
     pub(crate) other_clusters: Arc<OtherClusters<R>>,
     pub(crate) housekeeper: Arc<Housekeeper<R>>,
     pub(crate) comparison: Arc<Comparison<R>>,
+    pub(crate) memory_budget: Arc<MemoryBudget>,
     pub(crate) peer_stats: Arc<PeerStats>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) tasks: Tasks<R>,
@@ -141,7 +143,37 @@ impl<R: Runtime> Components<R> {
         let deadline = R::Instant::now() + CALL_TIMEOUT;
         let work = self.consensus.machine.read(|state| state.table.work_of(op));
         let _under_way = self.proposals.admit(Purpose::of(op), work, CALL_TIMEOUT - COMMIT_TIME_MIN).await?;
+        // This follows admission, so that only the commands in flight can exceed the budget.
+        if self
+            .memory_budget
+            .check(|| self.consensus.machine.read(|state| state.table.growth_of(op)))
+            .is_err()
+        {
+            Box::pin(self.check_memory_after_read(op, deadline)).await?;
+        }
         self.proposals.propose_with(op, deadline.saturating_duration_since(R::Instant::now()), mode).await
+    }
+
+    /// Checks the budget against current state. The command may retry an attempt that this node has not applied yet,
+    /// and a rejection would tell its client that it holds nothing.
+    async fn check_memory_after_read(&self, op: &Op, deadline: R::Instant) -> Result<(), RequestError> {
+        let growth = R::timeout_at(deadline, self.read_linearizable(|table, _| table.growth_of(op))).await;
+        let growth =
+            growth.map_err(|_| RequestError::NoLeader("timed out waiting for a response".into()))??;
+        self.memory_budget.check(|| growth)
+    }
+
+    /// Runs `look` on a table that has every acknowledged write, with the leader's cluster time.
+    pub(crate) async fn read_linearizable<T>(
+        &self,
+        look: impl FnOnce(&LockTable, ClusterTime) -> T + Send,
+    ) -> Result<T, RequestError> {
+        if self.read_ahead.is_needed() {
+            let (table, now) = Box::pin(self.read_ahead.table()).await?;
+            return Ok(look(&table, now.max(table.now())));
+        }
+        let now = self.read_now().await?;
+        Ok(self.consensus.machine.read(|state| look(&state.table, now.max(state.table.now()))))
     }
 
     /// Whether the command will wait behind others, as far as this node knows. It may then [linger](Mode::Linger).

@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use holdfast_core::{format_duration, format_ms};
+use holdfast_core::{format_bytes, format_duration, format_ms};
 
+use crate::maintenance::memory_budget::Usage;
 use crate::network::messages::NodeReport;
 use crate::raft::leadership::Leader;
 use crate::requests::checks::CheckKind;
@@ -147,11 +148,15 @@ impl<R: Runtime> Components<R> {
     pub(crate) fn warnings(&self) -> Vec<Warning> {
         let others = self.other_clusters.reasons();
         let stalled = self.reports.describe_stalled();
+        let usage = self.memory_budget.usage();
+        let table_check =
+            if usage.is_some_and(Usage::is_full) { CheckKind::TableFull } else { CheckKind::TableMemory };
         Warning::of([
             (CheckKind::Replicas, self.comparison.warning()),
             (CheckKind::DiskHangs, self.hanging_disk()),
             (CheckKind::Syncs, self.slow_syncs()),
             (CheckKind::Disk, self.low_space()),
+            (table_check, usage.and_then(|usage| self.low_table_memory(usage))),
             (CheckKind::Lag, self.lag()),
             (CheckKind::OwnStore, self.own_store()),
             (CheckKind::WallClock, self.wall_clock_off()),
@@ -191,6 +196,26 @@ impl<R: Runtime> Components<R> {
                  on the data directory's file system"
             )
         })
+    }
+
+    fn low_table_memory(&self, usage: Usage) -> Option<String> {
+        if !usage.is_nearly_full() {
+            return None;
+        }
+        let parts = self.consensus.machine.read(|state| state.table.memory()).parts();
+        let (largest, _) = parts.into_iter().max_by_key(|(_, bytes)| *bytes)?;
+        Some(format!(
+            "the lock table uses {} of node {}'s memory budget of {}, {}. Its largest part is `{largest}`. Free memory or \
+             raise the limit: see docs/operate/memory.md",
+            format_bytes(usage.bytes),
+            usage.budget.node,
+            format_bytes(usage.budget.bytes),
+            if usage.is_full() {
+                "so new locks are rejected"
+            } else {
+                "above which new locks will be rejected"
+            },
+        ))
     }
 
     fn lag(&self) -> Option<String> {

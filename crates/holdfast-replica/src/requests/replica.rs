@@ -121,18 +121,15 @@ impl<R: Runtime> Replica<R> {
         look: impl FnOnce(&LockTable, ClusterTime) -> T + Send,
     ) -> Result<T, RequestError> {
         self.0.check_serving()?;
-        let now = match consistency {
-            Consistency::Linearizable if self.0.read_ahead.is_needed() => {
-                let (table, now) = Box::pin(self.0.read_ahead.table()).await?;
-                return Ok(look(&table, now.max(table.now())));
-            }
-            Consistency::Linearizable => self.0.read_now().await?,
+        match consistency {
+            Consistency::Linearizable => self.0.read_linearizable(look).await,
             Consistency::Stale if !self.has_recovered() => {
-                return Err(RequestError::NoLeader("this node is still catching up after startup".into()));
+                Err(RequestError::NoLeader("this node is still catching up after startup".into()))
             }
-            Consistency::Stale => ClusterTime(0), // The table's time is used below.
-        };
-        Ok(self.0.consensus.machine.read(|state| look(&state.table, now.max(state.table.now()))))
+            Consistency::Stale => {
+                Ok(self.0.consensus.machine.read(|state| look(&state.table, state.table.now())))
+            }
+        }
     }
 
     /// The applied index and a snapshot of the state at it.
@@ -143,6 +140,11 @@ impl<R: Runtime> Replica<R> {
     /// Creates an overload error for the service layer, and counts it in the metrics.
     pub fn overloaded(&self, overload: Overload) -> RequestError {
         RequestError::overloaded(overload, &self.0.metrics)
+    }
+
+    /// Replaces this node's memory budget for the lock table.
+    pub fn set_table_bytes_max(&self, bytes: Option<u64>) {
+        self.0.node.table_bytes_max.set(bytes);
     }
 
     /// This node's id.

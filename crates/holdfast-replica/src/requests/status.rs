@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use holdfast_core::ClusterVersion;
+use holdfast_core::{ClusterVersion, TableMemory};
 use openraft::rt::WatchReceiver;
 
 use crate::apply::lock_counters::PrefixMetrics;
@@ -68,6 +68,10 @@ pub struct NodeStatus {
     pub free_bytes_min: u64,
     /// Size of the data directory's file system in bytes.
     pub total_bytes: u64,
+    /// The estimated memory of the lock table.
+    pub table_memory: TableMemory,
+    /// The smallest memory budget of this node and the responding voters.
+    pub table_bytes_max: Option<u64>,
     /// Locks held.
     pub locks_held: u64,
     /// Attempts in queues.
@@ -150,6 +154,8 @@ impl<R: Runtime> Replica<R> {
             let (held, waiting) = state.table.counts();
             (held, waiting, state.table.sessions_len(), state.table.last_fence())
         });
+        let table_memory = inner.consensus.machine.read(|state| state.table.memory());
+        let table_bytes_max = inner.memory_budget.usage().map(|usage| usage.budget.bytes);
         // A nested borrow would deadlock. See `Leadership::leader`.
         let metrics = inner.consensus.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -184,6 +190,8 @@ impl<R: Runtime> Replica<R> {
             free_bytes: inner.storage.space.free_bytes(),
             free_bytes_min: SPACE_BYTES_MIN,
             total_bytes: inner.storage.space.total_bytes(),
+            table_memory,
+            table_bytes_max,
             locks_held,
             waiters,
             sessions,

@@ -23,6 +23,8 @@ pub(crate) struct LocalNode {
     /// The operator's cap on the cluster version. The node still works in a cluster that is above it.
     pub(crate) max_cluster_version: Option<ClusterVersion>,
     pub(crate) timing: Timing,
+    /// The lock table's memory budget, or `None` if it is turned off.
+    pub(crate) table_bytes_max: Watched<Option<u64>>,
     pub(crate) leader_priority: i32,
     /// Unix time in milliseconds. For display only.
     pub(crate) wall_clock: fn() -> u64,

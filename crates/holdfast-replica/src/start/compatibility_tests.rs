@@ -223,6 +223,7 @@ pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRan
     let parts = ReplicaParts {
         directory: open(disk, supported_versions).await.unwrap(),
         skip_entries: Vec::new(),
+        table_bytes_max: None,
         leader_priority: 0,
         max_cluster_version: None,
         transport: Arc::new(NoPeers),
@@ -405,6 +406,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         plain_callers: Vec::new(),
         vitals: None,
         candidacy: None,
+        table: None,
         max_cluster_version: None,
     };
     let addr = || "127.0.0.1:7204".to_owned();

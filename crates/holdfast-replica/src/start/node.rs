@@ -65,6 +65,8 @@ pub struct NodeOptions {
     pub announced: Option<String>,
     /// Raft's timeouts.
     pub timing: Timing,
+    /// The lock table's memory budget, or `None` if it is turned off.
+    pub table_bytes_max: Option<u64>,
     /// The software version.
     pub version: String,
     /// The supported cluster versions.
@@ -113,6 +115,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
         log_disk_stats: disk.stats(DiskLane::Log),
         peer_stats: peering.stats(),
         timing: options.timing,
+        table_bytes_max: options.table_bytes_max,
         leader_priority: options.leader_priority,
         max_cluster_version: options.max_cluster_version,
         housekeeping: Housekeeping::default(),
@@ -141,6 +144,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
         members.clone().update_own_membership(options.announced, options.promotion),
     );
     tasks.start("removal check", members.clone().detect_removal());
+    tasks.start("memory budgets", replica.0.memory_budget.clone().follow_voters(replica.0.reports.clone()));
     tasks.start("disk hangs", replica.0.transfer.clone().watch_for_hangs(disk.stats(DiskLane::Log)));
     let task =
         send_waiters_away(replica.0.consensus.clone(), replica.0.effects.clone(), disk.stats(DiskLane::Log));

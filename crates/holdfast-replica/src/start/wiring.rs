@@ -22,7 +22,8 @@ use crate::leader::{heartbeats, waiter_liveness};
 use crate::maintenance::background::Housekeeper;
 use crate::maintenance::comparison::Comparison;
 use crate::maintenance::elections::Elections;
-use crate::maintenance::{faulty_leader, leader_probe};
+use crate::maintenance::memory_budget::MemoryBudget;
+use crate::maintenance::{faulty_leader, leader_probe, tombstones};
 use crate::membership::boots::{BootTracker, LeadersLogs};
 use crate::membership::bootstrap::{Bootstrap, BootstrapState};
 use crate::membership::members::{ChangeLock, Members};
@@ -73,6 +74,8 @@ pub struct ReplicaParts {
     pub peer_stats: Arc<PeerStats>,
     /// Raft's timeouts.
     pub timing: Timing,
+    /// The lock table's memory budget, or `None` if it is turned off.
+    pub table_bytes_max: Option<u64>,
     /// The leader transfers leadership to a voter with a higher priority.
     pub leader_priority: i32,
     /// This node keeps the cluster from being founded at, or raised to, a higher version.
@@ -127,6 +130,7 @@ fn local_node(parts: &ReplicaParts) -> LocalNode {
         version: parts.version.clone(),
         supported_versions: *supported_versions,
         timing: parts.timing,
+        table_bytes_max: Watched::new(parts.table_bytes_max),
         leader_priority: parts.leader_priority,
         max_cluster_version: parts.max_cluster_version,
         wall_clock: parts.wall_clock,
@@ -313,6 +317,7 @@ async fn assemble<R: Runtime>(
         ledger: Mutex::default(),
     });
     Components {
+        memory_budget: Arc::new(MemoryBudget::new(node.clone(), effects.clone())),
         node,
         storage,
         transport,
@@ -353,6 +358,8 @@ fn start_tasks<R: Runtime>(
     tasks.start("leadership", clock.clone().follow_elections());
     tasks.start("heartbeats", heartbeats::run(node.clone(), consensus.clone()));
     tasks.start("ticks", clock.clone().tick());
+    let task = tombstones::prune(consensus.clone(), proposals.clone(), components.memory_budget.clone());
+    tasks.start("tombstones", task);
     let task = waiter_liveness::send_node_heartbeats(node.clone(), effects.clone(), proposals.clone());
     tasks.start("node heartbeats", task);
     let task = waiter_liveness::revoke_unclaimed(

@@ -57,6 +57,33 @@ pub(crate) async fn cluster_of(count: u64, limits: LogLimits) -> Vec<Node> {
 
 /// Starts a node for each range of versions. The first `voters` form the cluster, and the others wait to be added.
 pub(crate) async fn cluster_with(voters: u64, versions: &[VersionRange], limits: LogLimits) -> Vec<Node> {
+    start(voters, versions, limits, None, || 0).await
+}
+
+/// Starts three nodes whose lock tables have a memory budget.
+pub(crate) async fn cluster_with_budget(bytes: u64, versions: VersionRange) -> Vec<Node> {
+    thread_local! {
+        static STARTED: tokio::time::Instant = tokio::time::Instant::now();
+    }
+    // The wall clock must advance, or the leader would keep correcting it in the log and never be idle.
+    let wall_clock = || STARTED.with(|started| started.elapsed().as_millis() as u64);
+    start(
+        3,
+        &[versions; 3],
+        LogLimits { segment_bytes: 100_000, cache_bytes: 100_000 },
+        Some(bytes),
+        wall_clock,
+    )
+    .await
+}
+
+async fn start(
+    voters: u64,
+    versions: &[VersionRange],
+    limits: LogLimits,
+    table_bytes_max: Option<u64>,
+    wall_clock: fn() -> u64,
+) -> Vec<Node> {
     let ports: BTreeMap<NodeId, Arc<Port>> =
         (1..).zip(versions).map(|(id, _)| (id, Arc::default())).collect();
     let mut nodes = Vec::new();
@@ -85,13 +112,14 @@ pub(crate) async fn cluster_with(voters: u64, versions: &[VersionRange], limits:
                 ..Housekeeping::default()
             },
             skip_entries: Vec::new(),
+            table_bytes_max,
             leader_priority: 0,
             max_cluster_version: None,
             on_applied: None,
             client_url: String::new(),
             version: "test".into(),
             metric_prefixes: Arc::default(),
-            wall_clock: || 0,
+            wall_clock,
         };
         let replica = NodeReplica::start(parts).await.unwrap();
         port.service.get_or_init(|| replica.service());

@@ -79,6 +79,7 @@ impl Machines {
         NodeOptions {
             metric_prefixes: Default::default(),
             skip_entries: Vec::new(),
+            table_bytes_max: None,
             leader_priority: 0,
             max_cluster_version: self.caps.get(&id).copied(),
             tls: None,

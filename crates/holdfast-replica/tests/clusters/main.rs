@@ -16,6 +16,7 @@ mod in_memory;
 mod keys;
 mod locks;
 mod machines;
+mod memory_budget;
 mod mixed_versions;
 mod reads;
 mod recovered;

@@ -25,6 +25,8 @@ pub struct ServeOptions {
     pub peer_advertise: Option<String>,
     /// The node's data directory.
     pub data_dir: Option<PathBuf>,
+    /// The lock table's memory budget, such as `512MiB`, or `off`.
+    pub table_max_memory: Option<String>,
     /// `ID=HOST:PORT,…`: the first members.
     pub initial_cluster: Option<String>,
     /// `URL,URL,…`: members of a cluster to join.
@@ -125,6 +127,7 @@ impl ServeOptions {
             advertise: given(self.advertise).or(fallback.advertise),
             peer_advertise: given(self.peer_advertise).or(fallback.peer_advertise),
             data_dir: given_path(self.data_dir).or(fallback.data_dir),
+            table_max_memory: given(self.table_max_memory).or(fallback.table_max_memory),
             initial_cluster: self.initial_cluster.or(fallback.initial_cluster),
             join: given(self.join).or(fallback.join),
             learner: self.learner.or(fallback.learner),

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use holdfast_service::redis::KEY_BYTES_DEFAULT;
 use ipnet::IpNet;
 
-use super::ConfigError;
+use super::{ConfigError, memory};
 
 /// The settings of the Redis and Sentinel ports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,12 +58,8 @@ fn parse_network(text: &str) -> Result<IpNet, ConfigError> {
 }
 
 fn parse_size(text: &str) -> Result<u64, ConfigError> {
-    let bytes =
-        [("KiB", 1 << 10), ("MiB", 1 << 20), ("GiB", 1 << 30)].into_iter().find_map(|(unit, factor)| {
-            text.trim().strip_suffix(unit)?.trim_end().parse::<u64>().ok()?.checked_mul(factor)
-        });
-    let what = format_args!("must be a whole number above 0 with KiB, MiB or GiB, like 512MiB, got `{text}`");
-    bytes.filter(|bytes| *bytes > 0).ok_or_else(|| ConfigError::new("redis_max_memory", what))
+    memory::parse_size(text)
+        .map_err(|what| ConfigError::new("redis_max_memory", format_args!("must be {what}")))
 }
 
 impl PortConfig {

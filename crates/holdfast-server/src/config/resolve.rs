@@ -13,8 +13,8 @@ use super::issuers;
 use super::tls::{self, upgrade_url};
 use super::{
     BackupPlan, ConfigError, LISTEN_DEFAULT, LOG_LEVEL_DEFAULT, LogFormat, OtelVariables,
-    PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig, ServeOptions, TraceConfig, given, given_path,
-    upstream,
+    PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig, ServeOptions, TableBudget, TraceConfig, given,
+    given_path, upstream,
 };
 
 /// The default threshold for logging slow requests.
@@ -70,6 +70,7 @@ impl ServeOptions {
             advertise: base_url(self.advertise)?.map(|url| upgrade_url(url, tls.as_ref())),
             peer_advertise: host_port("peer_advertise", self.peer_advertise)?,
             data_dir,
+            table_budget: TableBudget::parse(given(self.table_max_memory).as_deref())?,
             initial_cluster: initial_cluster(node_id, self.initial_cluster)?,
             join: join.into_iter().map(|url| upgrade_url(url, tls.as_ref())).collect(),
             promotion: if self.learner == Some(true) { Promotion::Never } else { Promotion::WhenCaughtUp },

@@ -205,6 +205,16 @@ impl NodeMetrics {
         out.gauge("holdfast_locks_held", "Locks that are held.", status.locks_held)?;
         out.gauge("holdfast_waiters", "Waiters in all lock queues.", status.waiters)?;
         out.gauge("holdfast_sessions", "Open sessions.", status.sessions)?;
+        let help = "Estimated memory of the lock table, in bytes.";
+        out.gauge("holdfast_table_bytes", help, status.table_memory.total())?;
+        let help = "Memory budget of the lock table: the smallest of this node and the responding voters, in bytes. 0 if there is none.";
+        out.gauge("holdfast_table_bytes_max", help, status.table_bytes_max.unwrap_or(0))?;
+        let parts = status.table_memory.parts().map(|(part, bytes)| ([("part", part)], bytes));
+        out.gauges(
+            "holdfast_table_part_bytes",
+            "Estimated memory of each part of the lock table, in bytes.",
+            parts,
+        )?;
         let help = "Clients waiting on this node.";
         out.gauge("holdfast_local_waiters", help, status.local_waiters)?;
         out.gauge("holdfast_last_fence", "The last fencing token issued.", status.last_fence)?;

@@ -8,6 +8,8 @@ pub(super) const CHECK_ENDPOINTS: &str =
     "Check that the cluster is running and that --endpoints (HOLDFAST_ENDPOINTS) lists its nodes.";
 const CHECK_STATUS: &str = "`holdfast cluster status` shows which nodes are reachable.";
 const CHECK_READINESS: &str = "`holdfast cluster status` shows the cause, and which nodes are ready.";
+const FREE_MEMORY: &str = "Release locks that have leaked, or give the nodes more memory. `holdfast cluster status` shows what uses the memory, \
+    and docs/operate/memory.md has the steps.";
 const CHECK_DISK: &str = "Try again. If the error persists, check the node's log for a full or slow disk.";
 /// How the client library begins the description of a failed connection.
 const NOT_CONNECTED: &str = "cannot connect: ";
@@ -47,7 +49,11 @@ pub(crate) fn with_effect(unanswered: &Unanswered, effect: &str, alternative: Op
     let failures = || unanswered.said.iter().map(|(_, failure)| failure.as_str());
     let node_error = node_error(unanswered);
     let (cause, advice, alternative) = if let Some((reason, "no_space")) = &node_error {
-        (reason.as_str(), advice_for("no_space"), None)
+        (
+            reason.as_str(),
+            if reason.contains("low on memory") { FREE_MEMORY } else { advice_for("no_space") },
+            None,
+        )
     } else if failures().any(is_left_out) && failures().filter(|it| is_no_leader(it)).all(is_left_out) {
         ("the nodes that responded cannot use the cluster's leader", CHECK_READINESS, None)
     } else if failures().any(is_no_leader) {

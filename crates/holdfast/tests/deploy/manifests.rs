@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::tools::{holdfast, repository, succeeds, text};
 
 /// Variables that only the compose file reads.
-const OF_COMPOSE: [&str; 8] = [
+const OF_COMPOSE: [&str; 9] = [
+    "HOLDFAST_MEMORY_LIMIT",
     "HOLDFAST_CERTS_OUT",
     "HOLDFAST_IMAGE",
     "HOLDFAST_PORT_1",

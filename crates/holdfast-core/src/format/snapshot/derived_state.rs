@@ -47,7 +47,7 @@ impl Indexes {
     /// The table compares `head_blocked`. The owner pool may differ, because it only shares the memory of equal strings.
     fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
         compare_fields! { self, rebuilt;
-            equal: free_with_waiters, deadlines, cooling_down, pools;
+            equal: free_with_waiters, deadlines, cooling_down, pools, bytes;
             nested: timers, waits, cooldown;
             custom: head_blocked, owners;
         }

@@ -7,6 +7,7 @@ use crate::events::history::EventHistory;
 use crate::keys::space::KeySpace;
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLockIndex;
+use crate::locks::memory::{hold_bytes, session_bytes, waiter_bytes};
 use crate::locks::tombstone::Tombstones;
 use crate::planted::if_planted;
 use crate::rules::planted_bugs::lose_lock_state;
@@ -66,6 +67,7 @@ impl LockTable {
         }
         for (id, session) in self.sessions.live() {
             self.callers.count(&session.owner, |usage| usage.sessions += 1);
+            self.indexes.bytes.sessions += session_bytes(&session.owner);
             self.indexes.timers.set_session(session.span.deadline, *id);
         }
         for (key, entry) in &self.keys.entries {
@@ -79,10 +81,12 @@ impl LockTable {
     fn index_lock(&mut self, name: &LockName, lock: &Lock) {
         for hold in lock.holders.iter() {
             self.callers.count(&hold.owner, |usage| usage.holds += 1);
+            self.indexes.bytes.holds += hold_bytes(name, hold);
             self.set_deadline(hold.own_deadline(), hold.ticket, name);
         }
         for waiter in lock.waiters() {
             self.callers.count(&waiter.owner, |usage| usage.waits += 1);
+            self.indexes.bytes.waiters += waiter_bytes(name, waiter);
             if self.many.has_timer_at(&waiter.key) {
                 self.indexes.timers.set(waiter.waiting.until, waiter.ticket, name);
             }
@@ -90,6 +94,7 @@ impl LockTable {
         }
         if let Some(cooldown) = &lock.extras.cooldown {
             self.indexes.cooldown.restore(name, cooldown);
+            self.indexes.bytes.add_cooldown(name, cooldown);
         }
         if lock.extras.queue.is_some() || lock.extras.cooldown.is_some() {
             self.reindex(name);

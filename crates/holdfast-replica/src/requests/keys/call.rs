@@ -72,7 +72,10 @@ impl TransactFailure {
             self,
             Self::Refused(_)
                 | Self::Failed(
-                    CallFailure::Rejected(_) | CallFailure::RequestError(RequestError::NoSpace(_))
+                    CallFailure::Rejected(_)
+                        | CallFailure::RequestError(
+                            RequestError::NoSpace(_) | RequestError::TableFull { .. }
+                        )
                 )
         )
     }

@@ -227,7 +227,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
             self.confirm_after(pause.max(POLL_EVERY)).await?;
             return Ok(CommitResult::RunAgain(Outdated::WaitedForClock));
         }
-        if draft.has_effects() { self.write(draft).await } else { self.read(draft, basis).await }
+        if draft.has_effects() { self.write(draft, basis).await } else { self.read(draft, basis).await }
     }
 
     async fn read(&mut self, draft: Draft, basis: Basis) -> Result<CommitResult, TransactFailure> {
@@ -253,9 +253,18 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         Ok(CommitResult::ReadConfirmed)
     }
 
-    async fn write(&mut self, draft: Draft) -> Result<CommitResult, TransactFailure> {
+    async fn write(&mut self, draft: Draft, basis: Basis) -> Result<CommitResult, TransactFailure> {
         if draft.adds_state() {
             self.inner.check_may_add_state()?;
+        }
+        let growth = draft.growth();
+        if let Err(full) = self.inner.memory_budget.check(|| growth) {
+            if basis.is_fresh {
+                return Err(full.into());
+            }
+            // This node may not have applied the acquire of the lock that the commands renew or release.
+            self.confirm().await?;
+            return Ok(CommitResult::RunAgain(Outdated::NeededReadIndex));
         }
         let reserves = self.conflicts >= LOCK_CONFLICTS_BEFORE_RESERVING || draft.taken().next().is_none();
         let purpose = if draft.changes_a_redis_lock() { Purpose::RenewOrRelease } else { Purpose::Other };
@@ -273,6 +282,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
             }
         }
         let under_way = self.inner.proposals.admit(purpose, work, self.time_left()).await?;
+        self.inner.memory_budget.check(|| growth)?; // The table may have filled up during the wait.
         let (verdict, op) = self.propose(proposal, reserves).await?;
         drop(under_way);
         Ok(self.follow_verdict(verdict, &op).await)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_core::keys::Verdict;
 use holdfast_core::planted::{Bug, planted};
 use holdfast_core::upstream::{Phase, Stage, Transition, UpstreamChange};
-use holdfast_core::{CommandOutput, Op};
+use holdfast_core::{CommandOutput, Growth, Op};
 
 use crate::propose::error::{CallFailure, RequestError};
 use crate::requests::calls::Consistency;
@@ -61,6 +61,7 @@ impl<R: Runtime> Replica<R> {
     ) -> Result<Option<u64>, CallFailure> {
         if matches!(transition, Transition::Import { .. } | Transition::ImportWithRecord { .. }) {
             self.0.check_may_add_state()?;
+            self.0.memory_budget.check(|| Growth::NewState)?;
         }
         let change = UpstreamChange { replaces, id: random_u128::<R>() as u64, transition };
         match self.0.commit(&Op::ChangeUpstream(Box::new(change)), None).await? {

@@ -49,6 +49,9 @@ pub(crate) struct DevArgs {
     /// Group the lock metrics by these name prefixes: jobs/,invoices/,…
     #[arg(long, env = "HOLDFAST_METRICS_PREFIXES", value_name = "LIST")]
     metrics_prefixes: Option<String>,
+    /// The lock table's memory budget, in KiB, MiB or GiB, or `off` [default: from each node's share of the memory limit]
+    #[arg(long, env = "HOLDFAST_TABLE_MAX_MEMORY", value_name = "SIZE")]
+    table_max_memory: Option<String>,
 }
 
 fn parse_listen(text: &str) -> Result<(String, Option<u16>), String> {
@@ -79,6 +82,7 @@ fn serve_all(args: DevArgs) -> Result<(), Failure> {
             base_port: port.unwrap_or(args.base_port),
             data_dir: args.data_dir.filter(|path| !path.as_os_str().is_empty()),
             metrics_prefixes: args.metrics_prefixes,
+            table_max_memory: args.table_max_memory,
             secure: args.secure,
             ..DevOptions::default()
         };

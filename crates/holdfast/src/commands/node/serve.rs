@@ -119,6 +119,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         sentinel_listen: args.sentinel_listen,
         sentinel_advertise: args.sentinel_advertise,
         redis_max_memory: args.redis_max_memory,
+        table_max_memory: args.table_max_memory,
     };
     Ok(given.merge(file))
 }

@@ -3,6 +3,7 @@
 mod columns;
 
 use holdfast_api::latest::{LockSummary, LockTotals};
+use holdfast_core::format_bytes;
 use ratatui_core::buffer::Buffer;
 use ratatui_core::layout::Rect;
 use ratatui_core::style::{Color, Modifier, Style};
@@ -186,8 +187,8 @@ impl Page<'_> {
         let Some((port, connections, errors)) = model.redis() else { return };
         let memory = format!(
             "{} of {} ({}%)",
-            bytes(port.bytes),
-            bytes(port.bytes_max),
+            format_bytes(port.bytes),
+            format_bytes(port.bytes_max),
             port.bytes * 100 / port.bytes_max
         );
         let line = format!(
@@ -224,7 +225,7 @@ impl Page<'_> {
             let count = |number: Option<u64>| number.map_or_else(|| "-".into(), |number| number.to_string());
             let seen = member.last_seen_ms.map_or_else(|| "-".into(), duration::text);
             let ready = metrics.map_or("-", |metrics| if metrics.is_ready { "yes" } else { "no" });
-            let free = metrics.map_or_else(|| "-".into(), |metrics| bytes(metrics.free_bytes));
+            let free = metrics.map_or_else(|| "-".into(), |metrics| format_bytes(metrics.free_bytes));
             let columns = [
                 member.id.to_string(),
                 member.role.clone(),
@@ -401,16 +402,6 @@ fn sync(time: Option<FsyncTime>) -> String {
         None => "-".into(),
         Some(FsyncTime::P99(seconds)) => format!("p99 {}", shown(seconds)),
         Some(FsyncTime::Mean(seconds)) => format!("~{}", shown(seconds)),
-    }
-}
-
-fn bytes(count: u64) -> String {
-    const UNITS: [(u64, &str); 4] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-    let unit = UNITS.iter().find(|(size, _)| count >= *size);
-    match unit {
-        #[expect(clippy::cast_precision_loss, reason = "one digit behind the point is shown")]
-        Some((size, name)) => format!("{:.1} {name}", count as f64 / *size as f64),
-        None => format!("{count} B"),
     }
 }
 

@@ -42,6 +42,11 @@ pub(crate) struct ServeArgs {
     /// The node creates and locks it.
     #[arg(long, env = "HOLDFAST_DATA_DIR", value_name = "DIR")]
     pub(crate) data_dir: Option<PathBuf>,
+    /// The lock table's memory budget, in KiB, MiB or GiB, or `off` [default: from the memory limit]
+    ///
+    /// New locks are rejected while the table is over the smallest budget among the voters.
+    #[arg(long, env = "HOLDFAST_TABLE_MAX_MEMORY", value_name = "SIZE")]
+    pub(crate) table_max_memory: Option<String>,
     /// HOST:PORT for clients [default: localhost:7101]
     ///
     /// `localhost` and `[::]` (all addresses) cover IPv4 and IPv6. Port 0 picks a free port.
