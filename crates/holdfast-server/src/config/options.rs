@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use super::tls::list_or_text;
 use super::{given, given_path};
 
 /// The options from one source. Missing values and empty strings count as unset.
@@ -26,10 +25,13 @@ pub struct ServeOptions {
     /// The node's data directory.
     pub data_dir: Option<PathBuf>,
     /// The lock table's memory budget, such as `512MiB`, or `off`.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub table_max_memory: Option<String>,
     /// `ID=HOST:PORT,…`: the first members.
+    #[serde(default, deserialize_with = "list_or_text")]
     pub initial_cluster: Option<String>,
     /// `URL,URL,…`: members of a cluster to join.
+    #[serde(default, deserialize_with = "list_or_text")]
     pub join: Option<String>,
     /// Whether the node stays a learner.
     pub learner: Option<bool>,
@@ -38,16 +40,20 @@ pub struct ServeOptions {
     /// This node keeps the cluster from being founded at, or raised to, a higher version.
     pub max_cluster_version: Option<u16>,
     /// Duration between two heartbeats of a leader.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub heartbeat_interval: Option<String>,
     /// How long a leader may be silent before a follower starts an election.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub election_timeout: Option<String>,
     /// The longest random delay before a failed election is retried. Default: twice `election_timeout`.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub election_timeout_max: Option<String>,
     /// `text` or `json`.
     pub log_format: Option<String>,
     /// A level, or a `tracing` filter.
     pub log_level: Option<String>,
     /// The threshold for logging slow requests.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub slow_request: Option<String>,
     /// `security` or `all`.
     pub audit: Option<String>,
@@ -59,22 +65,29 @@ pub struct ServeOptions {
     /// Base URL of a collector of traces.
     pub otlp_endpoint: Option<String>,
     /// The fraction of requests to trace, 0 to 1.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub trace_sample_ratio: Option<String>,
     /// `PREFIX,PREFIX,…`: the name prefixes by which metrics group locks.
+    #[serde(default, deserialize_with = "list_or_text")]
     pub metrics_prefixes: Option<String>,
     /// The interval between scheduled backups.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub backup_every: Option<String>,
     /// The directory for scheduled backups.
     pub backup_dir: Option<PathBuf>,
     /// How many scheduled backups are kept.
     pub backup_keep: Option<u64>,
     /// Duration after which an idle connection of a client is closed.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub idle_timeout: Option<String>,
     /// `INDEX:CHECKSUM,…`: log entries to skip.
+    #[serde(default, deserialize_with = "list_or_text")]
     pub skip_entries: Option<String>,
     /// `HOST,HOST,…`: the host names by which browsers may call the node.
+    #[serde(default, deserialize_with = "list_or_text")]
     pub page_hosts: Option<String>,
     /// `URL,URL,…`: how browsers reach the members.
+    #[serde(default, deserialize_with = "list_or_text")]
     pub page_urls: Option<String>,
     /// The node's certificate directory.
     pub certs: Option<PathBuf>,
@@ -99,12 +112,14 @@ pub struct ServeOptions {
     /// `HOST:PORT` that clients reach the Redis port by.
     pub redis_advertise: Option<String>,
     /// `ADDRESS,NETWORK,…`: who may send a PROXY header to the Redis port and the Sentinel port.
+    #[serde(default, deserialize_with = "list_or_text")]
     pub redis_trusted_proxies: Option<String>,
     /// `HOST:PORT` for clients of Redis Sentinel.
     pub sentinel_listen: Option<String>,
     /// `HOST:PORT` that clients reach the Sentinel port by.
     pub sentinel_advertise: Option<String>,
     /// The size limit of the key space, such as `512MiB`.
+    #[serde(default, deserialize_with = "number_or_text")]
     pub redis_max_memory: Option<String>,
 }
 
@@ -172,6 +187,37 @@ impl ServeOptions {
     }
 }
 
+/// Reads a list option from an array, or from a comma-separated string like that of its flag.
+fn list_or_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(
+        untagged,
+        expecting = "expected an array of strings, or one string with commas between the items"
+    )]
+    enum List {
+        Array(Vec<String>),
+        Text(String),
+    }
+    Ok(Some(match List::deserialize(deserializer)? {
+        List::Array(items) => items.join(","),
+        List::Text(text) => text,
+    }))
+}
+
+/// Passes a bare number on to the option's own parser, which can say that a unit is missing.
+fn number_or_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "expected a string")]
+    enum Quantity {
+        Number(f64),
+        Text(String),
+    }
+    Ok(Some(match Quantity::deserialize(deserializer)? {
+        Quantity::Number(number) => number.to_string(),
+        Quantity::Text(text) => text,
+    }))
+}
+
 /// Replaces dashes in keys with underscores. Positions stay the same, for error messages.
 fn with_underscores(text: &str) -> String {
     let keys = text.parse::<toml::Table>().unwrap_or_default(); // The caller reports syntax errors.
@@ -190,6 +236,30 @@ mod tests {
     fn keys_in_the_file_may_be_written_like_the_flags() {
         let file = ServeOptions::from_toml("node-id = 3\n  data-dir = \"/x-y = z\"\n# a-b = 1\n").unwrap();
         assert_eq!((file.node_id, file.data_dir), (Some(3), Some("/x-y = z".into())));
+    }
+
+    #[test]
+    fn every_list_may_be_an_array() {
+        let keys = "initial_cluster join issuers metrics_prefixes skip_entries page-hosts page_urls peer_names \
+                    operator_names redis_trusted_proxies";
+        for key in keys.split(' ') {
+            let parse = |value| ServeOptions::from_toml(&format!("{key} = {value}"));
+            assert_eq!(parse("[\n  'a',\n  'b',\n]").unwrap(), parse("'a,b'").unwrap());
+            assert!(parse("[1, 2]").unwrap_err().contains("expected an array of strings"));
+        }
+    }
+
+    #[test]
+    fn a_number_without_a_unit_and_an_empty_cluster_are_rejected_by_name() {
+        let error = |line| {
+            ServeOptions::from_toml(&format!("node_id = 1\ndata_dir = 'd'\n{line}"))
+                .unwrap()
+                .resolve()
+                .unwrap_err()
+        };
+        assert!(error("election_timeout = 500").to_string().contains("election_timeout) `500` has no unit"));
+        assert!(error("redis_max_memory = 512").what.contains("with KiB, MiB or GiB"));
+        assert_eq!(error("initial_cluster = []").key, "initial_cluster");
     }
 
     #[test]

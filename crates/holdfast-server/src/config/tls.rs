@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use holdfast_tls::{NamePattern, NodeTls, RoleNames, TlsMode};
-use serde::{Deserialize, Deserializer};
 
 /// Opens the certificate directory, if there is one. The error has the option's key and what is wrong with it.
 pub(super) fn resolve(
@@ -31,20 +30,6 @@ pub(super) fn resolve(
 
 fn patterns(text: Option<String>) -> Result<Vec<NamePattern>, String> {
     text.iter().flat_map(|text| text.split(',')).map(str::parse).collect()
-}
-
-/// Deserializes a list from either an array or a comma-separated string.
-pub(super) fn list_or_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged, expecting = "expected a list of names, like [\"*.nodes.example\"]")]
-    enum Names {
-        List(Vec<String>),
-        Text(String),
-    }
-    Ok(Some(match Names::deserialize(deserializer)? {
-        Names::List(names) => names.join(","),
-        Names::Text(text) => text,
-    }))
 }
 
 /// Changes `http://` to `https://` under `tls = "only"`, so that `advertise` and `join` need no edit for the switch.
