@@ -16,9 +16,6 @@ use crate::start::founding::{InitialConfig, init_data_dir};
 use crate::storage::backup::format::{self, BackupHeader, BadBackup};
 use crate::storage::disk::{DataDirError, DirectoryDisk};
 
-/// Part of the new cluster's id. Raise it when the same backup would produce a different state, so that members
-/// restored by different versions reject each other.
-const RESTORE_VERSION: u32 = 2;
 /// The disk space that a node needs in addition to the state, in bytes.
 const SPARE_BYTES: u64 = 16 << 20;
 /// The root of an ext4 file system has this directory even when it is new.
@@ -50,6 +47,15 @@ pub enum RestoredHolds {
 }
 
 impl RestoredHolds {
+    /// Part of the new cluster's id. Raise it when the same backup would produce a different state in this mode, so that
+    /// members restored by different releases reject each other.
+    fn restore_version(self) -> u32 {
+        match self {
+            Self::Kept => 2,
+            Self::Dropped => 3,
+        }
+    }
+
     fn as_holds(self) -> Holds {
         let by = || Intervention {
             by: Owner::new("operator").expect("a valid owner"),
@@ -248,7 +254,7 @@ pub(super) fn read(mut source: impl io::Read) -> Result<(BackupHeader, u64, Lock
 fn cluster_of(backup: &BackupHeader, members: &BTreeMap<NodeId, String>, holds: RestoredHolds) -> ClusterId {
     let mut hash = Sha256::new();
     hash.update(b"holdfast restore");
-    hash.update(RESTORE_VERSION.to_le_bytes());
+    hash.update(holds.restore_version().to_le_bytes());
     hash.update(backup.encode().bytes);
     hash.update([u8::from(holds == RestoredHolds::Dropped)]);
     for (id, addr) in members {

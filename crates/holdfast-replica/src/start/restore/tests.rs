@@ -1,8 +1,11 @@
-//! Power cuts during a restore.
+//! The state that a restore produces, and power cuts during a restore.
 
 use std::sync::Arc;
 
-use holdfast_core::{Batch, ClusterTime, Op, VersionRange};
+use holdfast_core::keys::{
+    Author, CallId, Change, Effect, Expiry, KEY_BYTES_DEFAULT, Key, Transaction, TransactionId,
+};
+use holdfast_core::{Batch, ClusterTime, ClusterVersion, Op, VersionRange};
 
 use super::*;
 use crate::start::open::DataDir;
@@ -100,4 +103,52 @@ fn the_new_identity_depends_only_on_backup_members_and_holds() {
     assert!(one != cluster_of(&backup, &members, RestoredHolds::Dropped));
     assert!(one != of(&BackupHeader { id: 9, ..backup.clone() }, &members));
     assert!(one != of(&backup, &BTreeMap::from([(1, "a:1".to_owned())])) && one != backup.cluster);
+}
+
+/// A table whose only key is a counter that was created with `GET` and `SET`, and is therefore recorded as a Redis lock.
+fn table_with_counter() -> LockTable {
+    let mut table = table().at_version(ClusterVersion::KEY_SPACE);
+    let (mut draft, key) = (table.draft(table.now(), KEY_BYTES_DEFAULT), Key::new(0, b"next-id").unwrap());
+    draft.get(&key);
+    draft.apply(Effect::Write(key, Change::Set("7".into(), Expiry::Never))).unwrap();
+    let transaction = Transaction {
+        id: TransactionId { call: CallId { node: 1, boot: 1, number: 1 }, number: 1, oldest_awaited: 1 },
+        reserves: false,
+        author: Author { owner: Owner::default(), connection: 1 },
+        proposal: draft.into_proposal().unwrap(),
+    };
+    table.apply(&Batch { now: table.now(), ops: vec![Op::Transact(Box::new(transaction))] });
+    assert_eq!((table.key_usage().redis_locks, table.counter_names().count()), (1, 1));
+    table
+}
+
+fn fixture(path: &str) -> Vec<u8> {
+    fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(path)).unwrap()
+}
+
+/// Restores a table of every snapshot format, and lists the new cluster's id and digest for each.
+fn restored_digests(holds: RestoredHolds) -> String {
+    let (backup, ..) = read(fixture("../../tests/fixtures/version-1/backup.hfb").as_slice()).unwrap();
+    let restore = |name: &str, mut table: LockTable| {
+        let config = reseed::<TokioRuntime>(&mut table, &backup, 1, initial_config().members, holds).unwrap();
+        format!("{name}: cluster {}, digest {:016x}\n", config.cluster, table.digest())
+    };
+    let formats = ["1", "2", "3", "3-keys", "3-prefixes", "4", "5-move", "6", "7"].map(|format| {
+        let (name, mut reader) = (format!("format-{format}"), SnapshotReader::default());
+        reader.push(&fixture(&format!("../holdfast-core/tests/fixtures/{name}.snapshot"))).unwrap();
+        restore(&name, reader.finish().unwrap())
+    });
+    restore("counter", table_with_counter()) + &formats.concat()
+}
+
+/// Members with the same cluster id accept each other, so a digest may only change together with the id.
+#[test]
+fn every_release_restores_the_same_state_under_the_same_cluster_id() {
+    let pinned =
+        |mode| String::from_utf8(fixture(&format!("tests/fixtures/restored/holds-{mode}.txt"))).unwrap();
+    assert_eq!(
+        [RestoredHolds::Kept, RestoredHolds::Dropped].map(restored_digests),
+        ["kept", "dropped"].map(pinned),
+        "if a digest has changed, raise that mode's `restore_version` before you update its fixture"
+    );
 }
