@@ -72,6 +72,8 @@ impl Model {
             self.emit(*part, EventKind::Ended { fence, cause: Cause::Unclaimed, held_ms });
             self.attempts[*part].state = State::Waits { since, until };
             self.attempts[*part].origins = origins.clone();
+            // A proclamation at any lock but the first does not claim the grant, and the waiter keeps the new value.
+            self.attempts[*part].asked.metadata = hold.metadata;
             locks.push(self.attempts[*part].asked.lock.clone());
         }
         let wants_too_much = parts

@@ -2,8 +2,8 @@
 
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, Batch, Caller, CallerName, ClusterTime,
-    ClusterVersion, EventKind, HoldOptions, Item, LockList, LockTable, Metadata, Op, Origin, Owner, Quota,
-    Share, Ttl, Wait,
+    ClusterVersion, EventKind, Fence, HoldOptions, Item, LockList, LockTable, Metadata, Op, Origin, Owner,
+    Quota, Share, Ttl, Wait,
 };
 
 use crate::rules::Model;
@@ -19,6 +19,17 @@ fn attempt(person: u8, node: u64) -> Acquire {
         metadata: Metadata::default(),
         origin: Origin { node, boot: 1, call: person.into() },
     }
+}
+
+/// Person 2 requests locks 1 and 0, in this order.
+fn multi_lock_request(node: u64) -> Op {
+    let Acquire { key, owner, ttl, wait, origin, .. } = attempt(2, node);
+    let items = [1, 0].map(|lock: u8| Item {
+        place: AttemptRef { lock: lock_name(lock.into()), key: AttemptKey([10 + lock; 16]) },
+        share: Share::Exclusive,
+    });
+    let items = LockList::new(items.into()).unwrap();
+    Op::AcquireMany(AcquireMany { key, items, owner, ttl, wait, origin })
 }
 
 /// Returns a function that applies an entry to both, asserts that they agree, and returns the events.
@@ -53,16 +64,10 @@ fn a_reader_passes_an_absent_writer_at_the_end_of_a_period_before_a_later_expiry
 #[test]
 fn a_multi_lock_retry_over_its_quota_leaves_its_queues_in_the_requested_order() {
     let request = |node| {
-        let Acquire { key, owner, ttl, wait, origin, .. } = attempt(2, node);
-        let items = [1, 0].map(|lock: u8| Item {
-            place: AttemptRef { lock: lock_name(lock.into()), key: AttemptKey([10 + lock; 16]) },
-            share: Share::Exclusive,
-        });
-        let items = LockList::new(items.into()).unwrap();
         let quota = Quota { holds: Some(1), ..Quota::default() };
         Op::AsCaller {
             caller: Caller { name: CallerName::new("billing").unwrap(), quota },
-            op: Box::new(Op::AcquireMany(AcquireMany { key, items, owner, ttl, wait, origin })),
+            op: Box::new(multi_lock_request(node)),
         }
     };
     let mut apply = table_and_model();
@@ -71,4 +76,19 @@ fn a_multi_lock_retry_over_its_quota_leaves_its_queues_in_the_requested_order() 
     apply(2_500, vec![Op::NodeHeartbeat { node: 1, boot: 1 }]);
     let events = apply(2_600, vec![request(1)]);
     assert!(matches!(events[..], [EventKind::Left(_), EventKind::Left(_)]), "{events:?}");
+}
+
+#[test]
+fn a_multi_lock_grant_that_is_taken_back_keeps_the_value_proclaimed_at_its_second_lock() {
+    let value = Metadata::new("7").unwrap();
+    let mut apply = table_and_model();
+    apply(0, vec![Op::Acquire(attempt(1, 1)), multi_lock_request(2)]);
+    apply(10, vec![Op::Release { lock: lock_name(0), key: AttemptKey([1; 16]) }]);
+    apply(20, vec![Op::Proclaim { lock: lock_name(0), key: AttemptKey([10; 16]), metadata: value.clone() }]);
+    apply(30, vec![Op::Unclaim { lock: lock_name(1), fence: Fence(2) }]);
+    let events = apply(40, vec![multi_lock_request(1)]);
+    assert!(
+        matches!(&events[..], [_, EventKind::Acquired { metadata, .. }] if *metadata == value),
+        "{events:?}"
+    );
 }
