@@ -79,8 +79,8 @@ pub(crate) struct Attempt {
 }
 
 pub(crate) struct Node {
-    id: NodeId,
-    boot: u32,
+    pub(crate) id: NodeId,
+    pub(crate) boot: u32,
     pub(crate) present_until: u64,
 }
 

@@ -2,6 +2,7 @@
 //!
 //! A failure prints the shrunk script and the results of table and model. `PROPTEST_CASES=100000` runs more cases.
 
+mod coverage;
 mod differential;
 mod drafts;
 mod edge_cases;

@@ -15,8 +15,8 @@ use crate::tests::invariants::Invariants;
 use crate::tests::script::{CALLERS, LOCKS, Script, all_attempts, lock_name};
 
 pub(crate) fn run(script: &Script) -> Result<(), TestCaseError> {
-    let (mut table, mut model, mut invariants) =
-        (LockTable::default(), Model::default(), Invariants::default());
+    let (mut table, mut model) = script.start();
+    let mut invariants = Invariants::default();
     for (number, step) in script.steps.iter().enumerate() {
         let batch = step.batch(&model);
         let applied = table.apply(&batch);

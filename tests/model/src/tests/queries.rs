@@ -3,7 +3,7 @@
 use holdfast_core::{AttemptKey, LockName, Origin, SessionId, SessionKey, Share};
 
 use crate::rules::keys::StoredKey;
-use crate::rules::{Model, State};
+use crate::rules::{Attempt, Model, State};
 
 impl Model {
     /// Whether a key blocks any waiter. If so, the leader may or may not wake up when that waiter's node becomes
@@ -35,6 +35,13 @@ impl Model {
             Some(limit) => holders.iter().map(|(holder, _)| holder.share.permits()).sum::<u32>() >= limit,
             None => holders.iter().any(|(holder, _)| holder.share == Share::Exclusive),
         }
+    }
+
+    /// The index of one of the attempts that meet a condition. Any number is a valid `choice`.
+    pub(crate) fn choose(&self, choice: usize, condition: impl Fn(&Attempt) -> bool) -> Option<usize> {
+        let candidates: Vec<_> =
+            (0..self.attempts.len()).filter(|at| condition(&self.attempts[*at])).collect();
+        Some(candidates[choice.checked_rem(candidates.len())?])
     }
 
     pub(crate) fn origin_of(&self, key: &AttemptKey) -> Option<Origin> {

@@ -8,13 +8,12 @@ use holdfast_core::{
 use proptest::prelude::*;
 use proptest::test_runner::TestCaseError;
 
-use crate::rules::Model;
 use crate::tests::script::Script;
 
 /// A small `expiries_max` leaves deadlines overdue, as a mass expiry does.
 pub(crate) fn run(script: &Script, expiries_max: u64) -> Result<(), TestCaseError> {
-    let (mut first, mut replayed, mut model) = (LockTable::default(), LockTable::default(), Model::default());
-    let mut restored = None;
+    let (mut first, mut model) = script.start();
+    let (mut replayed, mut restored) = (first.clone(), None);
     for (number, step) in script.steps.iter().enumerate() {
         let batch = step.batch(&model);
         model.apply(&batch);

@@ -4,14 +4,16 @@
 //! step.
 
 mod display;
+mod retry;
+mod sequences;
 pub(crate) mod strategies;
 pub(crate) mod transactions;
 
 use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, Batch, Caller, ClusterId,
-    ClusterTime, ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName, Metadata,
-    Op, Origin, Owner, Ownership, Permits, Prefix, Prefixes, Reason, SessionId, SessionKey, SessionRef,
-    Share, StorageId, Ttl, Wait,
+    ClusterTime, ClusterVersion, Fence, HoldOptions, Intervention, Item, Limit, LockList, LockName,
+    LockTable, Metadata, Op, Origin, Owner, Ownership, Permits, Prefix, Prefixes, Reason, SessionId,
+    SessionKey, SessionRef, Share, StorageId, Ttl, Wait,
 };
 
 use crate::rules::Model;
@@ -65,6 +67,7 @@ pub(crate) enum Action {
         origin: Origin,
         conflict: usize,
     },
+    Retry(retry::Retry),
     Renew {
         who: Target,
         ttl: Option<usize>,
@@ -249,9 +252,20 @@ pub(crate) struct Step {
 
 #[derive(Clone)]
 pub(crate) struct Script {
+    /// The cluster version before the first step.
+    pub(crate) version: ClusterVersion,
     pub(crate) steps: Vec<Step>,
     /// The step after which a replica restores a snapshot.
     pub(crate) snapshot_after: usize,
+}
+
+impl Script {
+    /// The table and the model before the first step.
+    pub(crate) fn start(&self) -> (LockTable, Model) {
+        let table = LockTable::default().at_version(self.version);
+        let model = Model::founded_as(&table, []);
+        (table, model)
+    }
 }
 
 impl Step {
@@ -362,6 +376,7 @@ impl Action {
                     (None, share) => Op::AcquireShare(acquire, share),
                 }
             }
+            Self::Retry(retry) => retry.op(model),
             Self::Renew { who, ttl } => Op::Renew {
                 lock: who.lock(),
                 key: who.key(),
@@ -386,7 +401,9 @@ impl Action {
                 owner: Owner::new(owner(who.person)).unwrap(),
                 by: intervention(*reason),
             },
-            Self::ClearRun { .. } if model.version.0 < 7 => Op::RaiseVersion { to: ClusterVersion::SEVENTH },
+            Self::ClearRun { .. } if model.version.0 < 7 => {
+                Op::RaiseVersion { to: ClusterVersion(model.version.0 + 1) }
+            }
             Self::ClearRun { lock, back } => {
                 let fence = model.done_of(&lock_name(*lock)).map_or(model.fence, |done| done.fence);
                 Op::ClearRun { lock: lock_name(*lock), fence: Fence(fence.saturating_sub(*back)) }

@@ -10,6 +10,7 @@ use super::{
 
 impl fmt::Debug for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\n  start at cluster version {}", self.version)?;
         for (number, step) in self.steps.iter().enumerate() {
             write!(f, "\n  step {number}, {}:", step.when)?;
             for action in &step.actions {
@@ -117,7 +118,7 @@ impl fmt::Display for Action {
                     LOCKS.get(*foreign)
                 )
             }
-            Self::Transact(_) | Self::Unreserve { .. } | Self::ForceEndSession { .. } => {
+            Self::Retry(_) | Self::Transact(_) | Self::Unreserve { .. } | Self::ForceEndSession { .. } => {
                 write!(f, "{self:?}")
             }
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),

@@ -1,8 +1,12 @@
 //! Generates random scripts.
 
-use holdfast_core::{Caller, CallerName, Origin, Quota, VersionRange};
+use holdfast_core::{Caller, CallerName, ClusterVersion, Origin, Quota, VersionRange};
 use proptest::prelude::*;
+use proptest::strategy::ValueTree;
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
+use super::retry::retries;
+use super::sequences::sequences;
 use super::transactions::transactions;
 use super::{
     Action, CALLERS, LOCKS, ManyTarget, PEOPLE, Script, SessionUse, Step, TTLS, Target, VALUES, WAITS, When,
@@ -44,6 +48,7 @@ fn actions() -> impl Strategy<Value = Action> {
     prop_oneof![
         16 => (targets(), proptest::option::weighted(0.4, session_use()), proptest::bool::weighted(0.4), 0..WAITS.len(), origins(), conflict)
             .prop_map(|(who, session, with_options, wait, origin, conflict)| Action::Acquire { who, session, with_options, wait, origin, conflict }),
+        8 => retries().prop_map(Action::Retry),
         4 => (0..2_usize, proptest::bool::weighted(0.1))
             .prop_map(|(person, conflict)| Action::OpenSession { person, conflict }),
         2 => session_use().prop_map(Action::RenewSession),
@@ -108,7 +113,37 @@ fn steps() -> impl Strategy<Value = Step> {
     (whens(), prop::collection::vec(actions, 0..4)).prop_map(|(when, actions)| Step { when, actions })
 }
 
+/// A sequence of related steps, with a random action added to a few of them.
+fn interleaved_sequences() -> impl Strategy<Value = Vec<Step>> {
+    let others = prop::collection::vec((any::<prop::sample::Index>(), actions()), 0..4);
+    (sequences(), others).prop_map(|(mut steps, others)| {
+        for (step, action) in others {
+            step.get_mut(&mut steps).actions.push(action);
+        }
+        steps
+    })
+}
+
+/// Mostly the newest version, which is the one that clusters run. The other scripts cover old rules and upgrades.
+fn versions() -> impl Strategy<Value = ClusterVersion> {
+    let VersionRange { oldest, newest } = VersionRange::SUPPORTED;
+    prop_oneof![6 => Just(newest), 1 => Just(oldest), 1 => (oldest.0..newest.0).prop_map(ClusterVersion)]
+}
+
 pub(crate) fn scripts() -> impl Strategy<Value = Script> {
-    (prop::collection::vec(steps(), 1..40), 0..40_usize)
-        .prop_map(|(steps, snapshot_after)| Script { steps, snapshot_after })
+    let parts = prop_oneof![12 => steps().prop_map(|step| vec![step]), 1 => interleaved_sequences()];
+    let steps = prop::collection::vec(parts, 1..32).prop_map(|parts| parts.concat());
+    (versions(), steps, 0..40_usize).prop_map(|(version, steps, snapshot_after)| Script {
+        version,
+        steps,
+        snapshot_after,
+    })
+}
+
+/// The same endless sequence of scripts in every run.
+pub(crate) fn seeded_scripts() -> impl Iterator<Item = Script> {
+    let mut runner =
+        TestRunner::new_with_rng(Config::default(), TestRng::deterministic_rng(RngAlgorithm::XorShift));
+    let scripts = scripts();
+    std::iter::repeat_with(move || scripts.new_tree(&mut runner).unwrap().current())
 }
