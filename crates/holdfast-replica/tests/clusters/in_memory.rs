@@ -57,32 +57,33 @@ pub(crate) async fn cluster_of(count: u64, limits: LogLimits) -> Vec<Node> {
 
 /// Starts a node for each range of versions. The first `voters` form the cluster, and the others wait to be added.
 pub(crate) async fn cluster_with(voters: u64, versions: &[VersionRange], limits: LogLimits) -> Vec<Node> {
-    start(voters, versions, limits, None, || 0).await
+    adjusted_cluster(voters, versions, limits, &|_| {}).await
 }
 
 /// Starts three nodes whose lock tables have a memory budget.
 pub(crate) async fn cluster_with_budget(bytes: u64, versions: VersionRange) -> Vec<Node> {
-    thread_local! {
-        static STARTED: tokio::time::Instant = tokio::time::Instant::now();
-    }
-    // The wall clock must advance, or the leader would keep correcting it in the log and never be idle.
-    let wall_clock = || STARTED.with(|started| started.elapsed().as_millis() as u64);
-    start(
-        3,
-        &[versions; 3],
-        LogLimits { segment_bytes: 100_000, cache_bytes: 100_000 },
-        Some(bytes),
-        wall_clock,
-    )
+    let limits = LogLimits { segment_bytes: 100_000, cache_bytes: 100_000 };
+    adjusted_cluster(3, &[versions; 3], limits, &|parts| {
+        parts.table_bytes_max = Some(bytes);
+        parts.wall_clock = advancing_wall_clock;
+    })
     .await
 }
 
-async fn start(
+/// A wall clock that lets the log become idle. The leader keeps correcting one that stands still.
+pub(crate) fn advancing_wall_clock() -> u64 {
+    thread_local! {
+        static STARTED: tokio::time::Instant = tokio::time::Instant::now();
+    }
+    STARTED.with(|started| started.elapsed().as_millis() as u64)
+}
+
+/// Like [`cluster_with`], but `adjust` can change the inputs of each node.
+pub(crate) async fn adjusted_cluster(
     voters: u64,
     versions: &[VersionRange],
     limits: LogLimits,
-    table_bytes_max: Option<u64>,
-    wall_clock: fn() -> u64,
+    adjust: &dyn Fn(&mut ReplicaParts),
 ) -> Vec<Node> {
     let ports: BTreeMap<NodeId, Arc<Port>> =
         (1..).zip(versions).map(|(id, _)| (id, Arc::default())).collect();
@@ -95,7 +96,7 @@ async fn start(
         MAY_BLOCK.set(true); // A real node opens its data directory on a blocking thread.
         let directory = DataDir::open_with::<TokioRuntime>(strict, store, id, versions, limits).await;
         MAY_BLOCK.set(false);
-        let parts = ReplicaParts {
+        let mut parts = ReplicaParts {
             directory: directory.unwrap(),
             transport: Arc::new(Network { from: id, ports: ports.clone() }),
             lost_peers: broadcast::channel(1).1,
@@ -112,15 +113,16 @@ async fn start(
                 ..Housekeeping::default()
             },
             skip_entries: Vec::new(),
-            table_bytes_max,
+            table_bytes_max: None,
             leader_priority: 0,
             max_cluster_version: None,
             on_applied: None,
             client_url: String::new(),
             version: "test".into(),
             metric_prefixes: Arc::default(),
-            wall_clock,
+            wall_clock: || 0,
         };
+        adjust(&mut parts);
         let replica = NodeReplica::start(parts).await.unwrap();
         port.service.get_or_init(|| replica.service());
         nodes.push(Node { replica, disk, port: port.clone(), fsync });
