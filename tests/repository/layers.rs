@@ -100,3 +100,13 @@ fn no_views_of_the_core_import_each_other() {
     let of_views = cycles.iter().filter(|cycle| cycle.iter().any(|file| file.starts_with("views/")));
     files::none(&of_views.map(|cycle| cycle.join(", ")).collect::<Vec<_>>(), "views that import each other");
 }
+
+#[test]
+fn no_modules_of_the_peer_network_import_each_other() {
+    let cycles = cycles(&imports::of_crate("holdfast-replica"));
+    let of_network = cycles.iter().filter(|cycle| cycle.iter().any(|file| file.starts_with("network/")));
+    files::none(
+        &of_network.map(|cycle| cycle.join(", ")).collect::<Vec<_>>(),
+        "modules that import each other",
+    );
+}

@@ -26,6 +26,7 @@ pub(crate) mod messages;
 
 mod accept;
 mod address_book;
+mod address_mismatches;
 mod admission;
 mod backoff;
 mod codes;

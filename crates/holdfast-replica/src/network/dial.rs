@@ -12,8 +12,7 @@ use super::codes::lane_number;
 use super::connect::connect_any;
 use super::handshake::{HandshakeError, HandshakeRequest, HandshakeResponse};
 use super::identity::{ClusterAncestry, Hello};
-use super::last_known::addresses_of_member;
-use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, LOOKUP_SLOW_AFTER};
+use super::limits::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT};
 use super::link::Link;
 use super::refusal::{Refusal, RefusalReason};
 use super::resolver::LookupError;
@@ -57,14 +56,9 @@ impl DialError {
     }
 }
 
-/// Only a member may be dialled at its last known address. For any other node, such as one that a split-brain probe
-/// asks, only DNS can say which machine is meant.
-pub(super) async fn dial(link: &Link) -> Result<Connection, DialError> {
-    let addresses = match link.to.has_host_name() && link.peering.directory.has_member(link.to.node) {
-        true => addresses_of_member(link).await?,
-        false => link.peering.resolver.resolve(&link.to.addr, LOOKUP_SLOW_AFTER).await?,
-    };
-    open(link, connect(link, &addresses).await?).await
+/// Connects to the first of the addresses that accepts, and runs the handshakes.
+pub(super) async fn dial(link: &Link, addresses: &[SocketAddr]) -> Result<Connection, DialError> {
+    open(link, connect(link, addresses).await?).await
 }
 
 /// Runs the TLS handshake and the peer handshake on a new connection.

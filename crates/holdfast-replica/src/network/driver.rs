@@ -7,6 +7,7 @@ use bytes::BytesMut;
 
 use super::dial::{Connection, DialError, dial};
 use super::frame::{Frame, FrameError, FrameRole};
+use super::last_known::addresses_to_dial;
 use super::limits::BATCH_BYTES;
 use super::link::Link;
 use super::refusal::{Refusal, RefusalReason};
@@ -18,7 +19,8 @@ use crate::runtime::env::{CallError, PeerAddress};
 pub(super) async fn drive(link: Arc<Link>) {
     let _closing = CloseOnDrop(&link);
     while link.has_work().await {
-        match dial(&link).await {
+        let dialing = async { dial(&link, &addresses_to_dial(&link).await?).await };
+        match dialing.await {
             Ok(connection) => {
                 let end = run_connection(&link, connection).await;
                 ended(&link, &end);

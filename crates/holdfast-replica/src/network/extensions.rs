@@ -2,7 +2,6 @@
 
 use bytes::{Buf, BufMut, BytesMut};
 
-use super::handshake::HandshakeError;
 use super::identity::{ClusterAncestry, Hello};
 use crate::network::identity::BootRecord;
 use crate::network::limits::{ANCESTORS_MAX, BOOTS_MAX};
@@ -71,9 +70,10 @@ pub(super) fn put(body: &mut BytesMut, extensions: &Extensions) {
     body.put_slice(&all);
 }
 
-pub(super) fn take(mut body: &[u8]) -> Result<Extensions, HandshakeError> {
-    if usize::from(body.try_get_u16_le()?) != body.len() {
-        return Err(HandshakeError::Malformed);
+/// Returns `None` if the declared length does not match the rest of the message.
+pub(super) fn take(mut body: &[u8]) -> Option<Extensions> {
+    if usize::from(body.try_get_u16_le().ok()?) != body.len() {
+        return None;
     }
     let mut extensions = Extensions::default();
     // Trailing bytes that are not a field are ignored.
@@ -94,7 +94,7 @@ pub(super) fn take(mut body: &[u8]) -> Result<Extensions, HandshakeError> {
             _ => {}
         }
     }
-    Ok(extensions)
+    Some(extensions)
 }
 
 fn take_field<'a>(body: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, FutureExt};
 
-use super::dial::{connect, open};
+use super::dial::dial;
 use super::identity::{Hello, PeerIdentity};
 use super::limits::LOOKUP_TIMEOUT;
 use super::link::Link;
@@ -21,8 +21,7 @@ pub(crate) fn greet(peering: &Peering, to: PeerAddress) -> BoxFuture<'static, Op
     let link = inquiry_link(peering, to);
     async move {
         let addresses = link.peering.resolver.resolve(&link.to.addr, LOOKUP_TIMEOUT).await.ok()?;
-        let stream = connect(&link, &addresses).await.ok()?;
-        Some(open(&link, stream).await.ok()?.theirs)
+        Some(dial(&link, &addresses).await.ok()?.theirs)
     }
     .boxed()
 }

@@ -81,7 +81,7 @@ impl HandshakeRequest {
         let to = body.try_get_u64_le()?;
         let connection = body.try_get_u64_le()?;
         let hello = take_hello(&mut body)?;
-        let hello = extensions::take(body)?.complete(hello);
+        let hello = extensions::take(body).ok_or(HandshakeError::Malformed)?.complete(hello);
         Ok(Self { lane, to, connection, hello })
     }
 }
@@ -137,12 +137,19 @@ impl HandshakeResponse {
             CODE_ACCEPTED => {
                 let version = ClusterVersion(body.try_get_u16_le()?);
                 let hello = take_hello(&mut body)?;
-                Ok(Self::Accepted { version, hello: extensions::take(body)?.complete(hello) })
+                Ok(Self::Accepted {
+                    version,
+                    hello: extensions::take(body).ok_or(HandshakeError::Malformed)?.complete(hello),
+                })
             }
             code => {
                 let len = usize::from(body.try_get_u16_le()?);
                 let text = take_text(&mut body, len, REFUSAL_TEXT_LEN_MAX)?;
-                Ok(Self::Refused { code, text, ancestry: extensions::take(body)?.ancestry() })
+                Ok(Self::Refused {
+                    code,
+                    text,
+                    ancestry: extensions::take(body).ok_or(HandshakeError::Malformed)?.ancestry(),
+                })
             }
         }
     }

@@ -5,10 +5,7 @@
 //! lane, which has neither effect. Any other node than the member is only a failed dial, until a later lookup shows that
 //! the name really points to it.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Mutex;
-use std::time::Instant;
 
 use tokio::time::timeout;
 
@@ -18,28 +15,20 @@ use super::limits::LOOKUP_SLOW_AFTER;
 use super::link::Link;
 use super::refusal::RefusalReason;
 use super::resolver::Lookup;
-use crate::runtime::env::PeerAddress;
 
-/// For each member, the last known address at which something else responds, and since when.
-#[derive(Default)]
-pub(super) struct Mismatches(Mutex<BTreeMap<PeerAddress, BTreeMap<SocketAddr, Instant>>>);
-
-impl Mismatches {
-    /// Returns when the mismatch was first seen.
-    fn record(&self, member: &PeerAddress, address: SocketAddr, known: &[SocketAddr]) -> Instant {
-        let mut all = self.0.lock().expect("no holder panics");
-        let of_member = all.entry(member.clone()).or_default();
-        of_member.retain(|address, _| known.contains(address));
-        *of_member.entry(address).or_insert_with(Instant::now)
-    }
-
-    fn clear(&self, member: &PeerAddress) {
-        self.0.lock().expect("no holder panics").remove(member);
+/// Returns the addresses at which to dial the link's peer.
+///
+/// Only a member may be dialled at its last known address. For any other node, such as one that a split-brain probe
+/// asks, only DNS can say which machine is meant.
+pub(super) async fn addresses_to_dial(link: &Link) -> Result<Vec<SocketAddr>, DialError> {
+    match link.to.has_host_name() && link.peering.directory.has_member(link.to.node) {
+        true => addresses_of_member(link).await,
+        false => Ok(link.peering.resolver.resolve(&link.to.addr, LOOKUP_SLOW_AFTER).await?),
     }
 }
 
 /// Returns the addresses to dial for a member that has a host name.
-pub(super) async fn addresses_of_member(link: &Link) -> Result<Vec<SocketAddr>, DialError> {
+async fn addresses_of_member(link: &Link) -> Result<Vec<SocketAddr>, DialError> {
     let lookup = link.peering.resolver.start(&link.to.addr)?;
     if let Ok(Ok(addresses)) = timeout(lookup.grace_left(), lookup.finished()).await {
         link.peering.mismatches.clear(&link.to);

@@ -9,9 +9,9 @@ use holdfast_core::planted::{Bug, planted};
 use holdfast_tls::NodeTls;
 use tokio::sync::broadcast;
 
+use super::address_mismatches::Mismatches;
 use super::admission::{self, Side, is_left_behind};
 use super::identity::{ClusterAncestry, Hello, PeerIdentity};
-use super::last_known::Mismatches;
 use super::limits::DISCONNECTS_MAX;
 use super::refusal::{PeerDirectory, Refusal, RefusalReason};
 use super::resolver::Resolver;
