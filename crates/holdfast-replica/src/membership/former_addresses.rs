@@ -51,7 +51,7 @@ impl<R: Runtime> OtherClusters<R> {
     }
 
     async fn probe(&self, peering: &Peering, former: PeerAddress) {
-        if let Some(hello) = network::greet(peering, former.clone()).await {
+        if let Some(hello) = network::identify_node(peering, former.clone()).await {
             self.note_at_former_address(former.addr, &hello);
         }
     }

@@ -103,11 +103,11 @@ async fn handshake(
     }
     let ours = peering.identity.hello();
     match admit(peering, registry, &body, &ours).await {
-        Ok((opening, version, lane, registration)) => {
+        Ok((request, version, lane, registration)) => {
             let reply = HandshakeResponse::Accepted { version, hello: ours.clone() };
             set_options(stream.socket(), lane).map_err(|error| gone(&error))?;
             stream.send(&reply.encode()).await.map_err(|error| gone(&error))?;
-            Ok(Accepted { stream, lane, ours, theirs: opening.hello, registration })
+            Ok(Accepted { stream, lane, ours, theirs: request.hello, registration })
         }
         Err(refusal) => {
             let (code, text, ancestry) = (refusal.reason as u8, refusal.text.clone(), ours.ancestry());
@@ -124,26 +124,26 @@ async fn admit(
     body: &[u8],
     ours: &Hello,
 ) -> Result<(HandshakeRequest, ClusterVersion, PeerLane, Registration), Refusal> {
-    let opening = HandshakeRequest::decode(body).map_err(garbage)?;
-    let theirs = &opening.hello;
-    let lane = lane_from_number(opening.lane).ok_or_else(|| {
+    let request = HandshakeRequest::decode(body).map_err(garbage)?;
+    let theirs = &request.hello;
+    let lane = lane_from_number(request.lane).ok_or_else(|| {
         Refusal::new(
             RefusalReason::Lane,
-            format!("node {} requested the unknown lane {}", theirs.node, opening.lane),
+            format!("node {} requested the unknown lane {}", theirs.node, request.lane),
         )
     })?;
-    if opening.to != ours.node {
+    if request.to != ours.node {
         let text = format!(
             "node {} tried to reach node {}, but this is node {}",
-            theirs.node, opening.to, ours.node
+            theirs.node, request.to, ours.node
         );
         return Err(Refusal::new(RefusalReason::OtherNode, text));
     }
     let version = peering.receive(ours, theirs, lane)?;
     // Nodes of different clusters may share an id.
     let who = if lane == PeerLane::Inquiry { theirs.storage as u64 } else { theirs.node };
-    let registration = registry.take((who, lane), (theirs.boot, opening.connection)).await?;
-    Ok((opening, version, lane, registration))
+    let registration = registry.take((who, lane), (theirs.boot, request.connection)).await?;
+    Ok((request, version, lane, registration))
 }
 
 fn garbage(error: HandshakeError) -> Refusal {

@@ -42,10 +42,10 @@ pub(super) enum DialError {
     Handshake(HandshakeError),
     /// The peer refused this node.
     #[error("the peer refused: {}: {text}", RefusalReason::from_number(*.code).map_or("unknown", RefusalReason::name))]
-    Refused { code: u8, text: String, ancestry: Option<ClusterAncestry> },
+    RefusedByPeer { code: u8, text: String, ancestry: Option<ClusterAncestry> },
     /// This node refused the peer.
     #[error("{0}")]
-    Rejected(Refusal),
+    RefusedLocally(Refusal),
 }
 
 impl DialError {
@@ -88,35 +88,35 @@ async fn secure(link: &Link, stream: TcpStream) -> Result<PeerStream, DialError>
     };
     match (certificate_refusal(&handshake, &error), tls.mode()) {
         // A fallback would hide the wrong certificate until `tls = "only"`.
-        (Some(refusal), _) => Err(DialError::Rejected(refusal)),
+        (Some(refusal), _) => Err(DialError::RefusedLocally(refusal)),
         (None, TlsMode::Both) => connect(link, &[address]).await.map(PeerStream::Plain),
         (None, TlsMode::Only) => {
             let text = format!(
                 "the peer ended the TLS handshake ({error}). If it has no certificates yet, start this node with --tls both"
             );
-            Err(DialError::Rejected(Refusal::new(RefusalReason::Tls, text)))
+            Err(DialError::RefusedLocally(Refusal::new(RefusalReason::Tls, text)))
         }
     }
 }
 
 async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, DialError> {
     let identity = &link.peering.identity;
-    let opening = HandshakeRequest {
+    let request = HandshakeRequest {
         lane: lane_number(link.lane),
         to: link.to.node,
         connection: identity.next_connection(),
         hello: identity.hello(),
     };
-    stream.send(&opening.encode()).await.map_err(DialError::Io)?;
-    stream.certificate_accepted().await.map_err(DialError::Rejected)?;
+    stream.send(&request.encode()).await.map_err(DialError::Io)?;
+    stream.certificate_accepted().await.map_err(DialError::RefusedLocally)?;
     let body = stream.read_handshake().await.map_err(DialError::Handshake)?;
     match HandshakeResponse::decode(&body).map_err(DialError::Handshake)? {
         // The peer may have heard of newer entries over another connection while the handshake request was on its way.
         HandshakeResponse::Refused { code, .. }
             if code == RefusalReason::LostEntries as u8
-                && identity.hello().last_index != opening.hello.last_index =>
+                && identity.hello().last_index != request.hello.last_index =>
         {
-            Err(DialError::Rejected(Refusal::new(
+            Err(DialError::RefusedLocally(Refusal::new(
                 RefusalReason::Stale,
                 "the log has grown during the handshake",
             )))
@@ -128,11 +128,11 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
             {
                 text = DirectoryRefusal::parse(&text).to_string();
             }
-            Err(DialError::Refused { code, text, ancestry })
+            Err(DialError::RefusedByPeer { code, text, ancestry })
         }
         HandshakeResponse::Accepted { version, hello: theirs } => {
-            let ours = opening.hello;
-            examine(link, version, &ours, &theirs).map_err(DialError::Rejected)?;
+            let ours = request.hello;
+            examine(link, version, &ours, &theirs).map_err(DialError::RefusedLocally)?;
             Ok(Connection { stream, ours, theirs })
         }
     }

@@ -140,8 +140,8 @@ fn not_connected(link: &Link, error: &DialError) {
     link.connection_failed(&format!("connection to node {node} at {addr}: {error}"));
     let source = format!("node {node} at {addr}");
     match error {
-        DialError::Rejected(refusal) => link.peering.refuse(source, refusal),
-        DialError::Refused { code, text, ancestry } => {
+        DialError::RefusedLocally(refusal) => link.peering.refuse(source, refusal),
+        DialError::RefusedByPeer { code, text, ancestry } => {
             link.peering.warn_throttled(source, "refused_by_peer", error);
             link.peering.on_refused(*node, RefusalReason::from_number(*code), text, ancestry.as_ref());
         }

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use tokio::time::timeout;
 
 use super::dial::{DialError, connect, open};
-use super::greeting::inquiry_link;
+use super::identify::inquiry_link;
 use super::limits::LOOKUP_SLOW_AFTER;
 use super::link::Link;
 use super::refusal::RefusalReason;
@@ -65,7 +65,9 @@ async fn verify(link: &Link, lookup: &Lookup, known: &[SocketAddr]) -> Result<So
             (!is_member).then(|| "the node there is not a member of this cluster".to_owned())
         }
         // A version without the inquiry lane does not detect split brain either.
-        Err(DialError::Refused { code, ancestry: None, .. }) if code == RefusalReason::Lane as u8 => None,
+        Err(DialError::RefusedByPeer { code, ancestry: None, .. }) if code == RefusalReason::Lane as u8 => {
+            None
+        }
         Err(error) => Some(error.to_string()),
     };
     let Some(cause) = mismatch else {

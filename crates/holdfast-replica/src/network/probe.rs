@@ -166,9 +166,9 @@ async fn exchange(
     until: Instant,
 ) -> Option<ProbeReply> {
     let mut stream = timeout_at(until, TcpStream::connect(address)).await.ok()?.ok()?;
-    let opening = HandshakeRequest { lane: lane_number(lane), to: target.peer.node, connection: 0, hello };
+    let request = HandshakeRequest { lane: lane_number(lane), to: target.peer.node, connection: 0, hello };
     let response = async {
-        stream.write_all(&opening.encode()).await.ok()?;
+        stream.write_all(&request.encode()).await.ok()?;
         match read_handshake(&mut stream).await.and_then(|body| HandshakeResponse::decode(&body)) {
             Ok(reply) => Some(ProbeReply::HandshakeResponse(reply)),
             Err(HandshakeError::TooLong(_) | HandshakeError::Checksum | HandshakeError::Malformed) => {
@@ -233,14 +233,14 @@ mod tests {
         let addr = listener.local_addr().unwrap().to_string();
         tokio::spawn(async move {
             let (mut stream, _) = listener.accept().await.unwrap();
-            let mut opening = [0; 1];
-            stream.read_exact(&mut opening).await.unwrap();
+            let mut byte = [0; 1];
+            stream.read_exact(&mut byte).await.unwrap();
             match response {
                 Some(response) => stream.write_all(&response).await.unwrap(),
                 None => std::future::pending().await,
             }
             stream.shutdown().await.unwrap();
-            while stream.read(&mut opening).await.is_ok_and(|read| read > 0) {}
+            while stream.read(&mut byte).await.is_ok_and(|read| read > 0) {}
         });
         ProbeTarget { peer: PeerAddress { node: 2, addr }, storage: None }
     }

@@ -6,7 +6,7 @@ use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::network::frame::{self, Frame, FrameRole, HEADER_LEN};
 use holdfast_replica::network::handshake::{HandshakeRequest, HandshakeResponse, read_handshake};
 use holdfast_replica::network::limits::{ANCESTORS_MAX, BOOTS_MAX};
-use holdfast_replica::network::{BootRecord as Opened, ClusterAncestry, Hello};
+use holdfast_replica::network::{BootRecord, ClusterAncestry, Hello};
 use proptest::prelude::*;
 
 const BODY_LEN_MAX: usize = 100_000;
@@ -29,9 +29,9 @@ fn frames() -> impl Strategy<Value = Frame> {
 fn hellos() -> impl Strategy<Value = Hello> {
     let versions = any::<[u16; 3]>().prop_map(|versions| versions.map(ClusterVersion));
     let said = (any::<Option<u128>>(), any::<u64>(), any::<u128>(), any::<u64>(), versions, "[ -~]{0,64}");
-    let opening = any::<(u64, u64)>().prop_map(|(boot, mark)| Opened { boot, mark });
+    let boot = any::<(u64, u64)>().prop_map(|(boot, mark)| BootRecord { boot, mark });
     let ancestors = proptest::collection::vec(any::<u128>(), 0..=ANCESTORS_MAX);
-    let more = (ancestors, proptest::collection::vec(opening, 0..=BOOTS_MAX), any::<Option<u64>>());
+    let more = (ancestors, proptest::collection::vec(boot, 0..=BOOTS_MAX), any::<Option<u64>>());
     (said, more).prop_map(
         |(
             (cluster, node, storage, boot, [oldest, newest, version], software),
@@ -61,7 +61,7 @@ fn origins() -> impl Strategy<Value = Option<ClusterAncestry>> {
     )
 }
 
-fn boots() -> impl Strategy<Value = HandshakeRequest> {
+fn handshake_requests() -> impl Strategy<Value = HandshakeRequest> {
     (any::<u8>(), any::<u64>(), any::<u64>(), hellos())
         .prop_map(|(lane, to, connection, hello)| HandshakeRequest { lane, to, connection, hello })
 }
@@ -132,18 +132,18 @@ proptest! {
     }
 
     #[test]
-    fn handshakes_survive_the_wire(opening in boots(), reply in replies()) {
-        prop_assert_eq!(HandshakeRequest::decode(&body_of(&opening.encode()).unwrap()), Ok(opening));
+    fn handshakes_survive_the_wire(request in handshake_requests(), reply in replies()) {
+        prop_assert_eq!(HandshakeRequest::decode(&body_of(&request.encode()).unwrap()), Ok(request));
         prop_assert_eq!(HandshakeResponse::decode(&body_of(&reply.encode()).unwrap()), Ok(reply));
     }
 
     #[test]
     fn a_handshake_with_any_changed_byte_is_an_error(
-        opening in boots(),
+        request in handshake_requests(),
         at in any::<prop::sample::Index>(),
         change in 1..=u8::MAX,
     ) {
-        let mut wire = opening.encode().to_vec();
+        let mut wire = request.encode().to_vec();
         let at = at.index(wire.len());
         wire[at] ^= change;
         prop_assert_eq!(body_of(&wire), None);

@@ -11,7 +11,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
 use crate::support::{
-    Listening, accepted, call, closed, echo, greet_raw, opening, peering, read_frame, request, serving,
+    Listening, accepted, call, closed, echo, greet_raw, handshake_request, peering, read_frame, request,
+    serving,
 };
 
 /// Resident memory of this process in bytes.
@@ -53,7 +54,7 @@ async fn a_silent_connection_is_refused() {
 
 #[tokio::test]
 async fn half_a_handshake_is_refused() {
-    is_turned_away(&opening().encode()[..30], RefusalReason::Silent).await;
+    is_turned_away(&handshake_request().encode()[..30], RefusalReason::Silent).await;
 }
 
 #[tokio::test]
@@ -71,7 +72,7 @@ async fn random_bytes_are_refused() {
 #[tokio::test]
 async fn an_overlong_or_damaged_handshake_is_refused() {
     is_turned_away(&[&MAGIC[..], &[0xff, 0xff]].concat(), RefusalReason::Garbage).await;
-    let mut damaged = opening().encode().to_vec();
+    let mut damaged = handshake_request().encode().to_vec();
     damaged[20] ^= 1;
     is_turned_away(&damaged, RefusalReason::Garbage).await;
 }
@@ -118,7 +119,7 @@ async fn silent_connections_over_the_limit_evict_the_oldest_and_no_peer() {
 /// The listener closes an accepted connection that then sends these bytes.
 async fn ends_the_connection(bytes: &[u8]) {
     let listening = Listening::start(1, echo()).await;
-    let mut stream = accepted(listening.socket_addr(), &opening()).await;
+    let mut stream = accepted(listening.socket_addr(), &handshake_request()).await;
     stream.write_all(bytes).await.unwrap();
     closed(stream).await;
     let stats = listening.peering.stats();
@@ -155,7 +156,7 @@ async fn an_unsolicited_response_closes_the_connection() {
 async fn a_connection_that_ends_within_a_frame_harms_no_other() {
     let listening = Listening::start(1, echo()).await;
     let mut lost = listening.peering.disconnects();
-    let mut stream = accepted(listening.socket_addr(), &opening()).await;
+    let mut stream = accepted(listening.socket_addr(), &handshake_request()).await;
     let whole = request(1, 1, vec![0; 1000]);
     stream.write_all(&whole[..500]).await.unwrap();
     drop(stream);
@@ -166,7 +167,7 @@ async fn a_connection_that_ends_within_a_frame_harms_no_other() {
 #[tokio::test]
 async fn an_unknown_call_kind_fails_and_keeps_the_connection() {
     let listening = Listening::start(1, echo()).await;
-    let mut stream = accepted(listening.socket_addr(), &opening()).await;
+    let mut stream = accepted(listening.socket_addr(), &handshake_request()).await;
     stream.write_all(&request(1, 200, "?")).await.unwrap();
     let failure = read_frame(&mut stream).await;
     assert_eq!((failure.id, failure.kind, failure.role), (1, 200, FrameRole::Failure));
@@ -185,7 +186,7 @@ async fn a_service_that_panics_loses_only_the_connection_that_asked() {
         .boxed()
     });
     let listening = Listening::start(1, service).await;
-    let mut stream = accepted(listening.socket_addr(), &opening()).await;
+    let mut stream = accepted(listening.socket_addr(), &handshake_request()).await;
     stream.write_all(&request(1, 1, "panic")).await.unwrap();
     closed(stream).await;
     still_serves(&listening).await;
@@ -199,9 +200,9 @@ async fn announced_lengths_cost_no_memory_before_the_bytes_arrive() {
     let before = resident();
     let mut open = Vec::new();
     for connection in 0..100_u64 {
-        let mut opening = opening();
-        opening.hello.node = 10 + connection;
-        let (mut stream, _) = greet_raw(listening.socket_addr(), &opening.encode()).await;
+        let mut handshake = handshake_request();
+        handshake.hello.node = 10 + connection;
+        let (mut stream, _) = greet_raw(listening.socket_addr(), &handshake.encode()).await;
         let announces_4_mib = request(1, 1, vec![0; 4 * 1024 * 1024]);
         stream.write_all(&announces_4_mib[..frame::HEADER_LEN]).await.unwrap();
         open.push(stream);

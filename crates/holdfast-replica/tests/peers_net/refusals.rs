@@ -13,8 +13,8 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::timeout;
 
 use crate::support::{
-    Listening, SOON, accepted, call, closed, echo, greet_raw, hello, identity, opening, peering, read_frame,
-    request, silent, version_range,
+    Listening, SOON, accepted, call, closed, echo, greet_raw, handshake_request, hello, identity, peering,
+    read_frame, request, silent, version_range,
 };
 
 /// A cluster 7 that knows every node by the storage id of [`identity`], and has removed node 9.
@@ -35,9 +35,9 @@ fn strict_peering(ours: Arc<PeerIdentity>) -> Peering {
 /// Asserts that node 1 of cluster 7 rejects the handshake request, counts the refusal, and keeps serving other peers.
 async fn is_refused(reason: RefusalReason, change: impl FnOnce(&mut HandshakeRequest)) {
     let listening = Listening::start_as(1, strict_peering(identity(1, Some(7))), echo()).await;
-    let mut opening = opening();
-    change(&mut opening);
-    let (stream, reply) = greet_raw(listening.socket_addr(), &opening.encode()).await;
+    let mut request = handshake_request();
+    change(&mut request);
+    let (stream, reply) = greet_raw(listening.socket_addr(), &request.encode()).await;
     let HandshakeResponse::Refused { code, text, .. } = reply else { panic!("{reply:?}") };
     assert_eq!(RefusalReason::from_number(code), Some(reason), "{text}");
     assert!(!text.is_empty());
@@ -50,55 +50,55 @@ async fn is_refused(reason: RefusalReason, change: impl FnOnce(&mut HandshakeReq
 
 #[tokio::test]
 async fn a_node_without_support_for_the_cluster_version_is_refused() {
-    is_refused(RefusalReason::Outdated, |opening| opening.hello.supported_versions = version_range(7, 9))
+    is_refused(RefusalReason::Outdated, |request| request.hello.supported_versions = version_range(7, 9))
         .await;
 }
 
 #[tokio::test]
 async fn an_impossible_version_range_is_refused() {
-    is_refused(RefusalReason::Outdated, |opening| opening.hello.supported_versions = version_range(9, 1))
+    is_refused(RefusalReason::Outdated, |request| request.hello.supported_versions = version_range(9, 1))
         .await;
 }
 
 #[tokio::test]
 async fn an_unknown_lane_is_refused() {
-    is_refused(RefusalReason::Lane, |opening| opening.lane = 77).await;
+    is_refused(RefusalReason::Lane, |request| request.lane = 77).await;
 }
 
 #[tokio::test]
 async fn a_node_of_another_cluster_is_refused() {
-    is_refused(RefusalReason::OtherCluster, |opening| opening.hello.cluster = Some(8)).await;
+    is_refused(RefusalReason::OtherCluster, |request| request.hello.cluster = Some(8)).await;
 }
 
 #[tokio::test]
 async fn a_connection_meant_for_another_node_is_refused() {
-    is_refused(RefusalReason::OtherNode, |opening| opening.to = 5).await;
+    is_refused(RefusalReason::OtherNode, |request| request.to = 5).await;
 }
 
 #[tokio::test]
 async fn a_node_that_reaches_itself_is_refused() {
-    is_refused(RefusalReason::Itself, |opening| opening.hello = identity(1, Some(7)).hello()).await;
+    is_refused(RefusalReason::Itself, |request| request.hello = identity(1, Some(7)).hello()).await;
 }
 
 #[tokio::test]
 async fn a_node_that_uses_the_listeners_own_id_is_refused() {
-    is_refused(RefusalReason::OtherStorage, |opening| opening.hello.node = 1).await;
+    is_refused(RefusalReason::OtherStorage, |request| request.hello.node = 1).await;
 }
 
 #[tokio::test]
 async fn a_known_node_with_another_disk_is_refused() {
-    is_refused(RefusalReason::OtherStorage, |opening| opening.hello.storage = 4711).await;
+    is_refused(RefusalReason::OtherStorage, |request| request.hello.storage = 4711).await;
 }
 
 #[tokio::test]
 async fn a_node_that_was_removed_is_refused() {
-    is_refused(RefusalReason::NotMember, |opening| opening.hello = identity(9, Some(7)).hello()).await;
+    is_refused(RefusalReason::NotMember, |request| request.hello = identity(9, Some(7)).hello()).await;
 }
 
 #[tokio::test]
 async fn a_peer_with_a_wider_version_range_is_accepted_at_our_version() {
     let listening = Listening::start(1, echo()).await;
-    let mut newer = opening();
+    let mut newer = handshake_request();
     newer.hello.supported_versions = version_range(1, 9);
     let (_stream, reply) = greet_raw(listening.socket_addr(), &newer.encode()).await;
     let HandshakeResponse::Accepted { version, hello } = reply else { panic!("{reply:?}") };
@@ -108,7 +108,7 @@ async fn a_peer_with_a_wider_version_range_is_accepted_at_our_version() {
 #[tokio::test]
 async fn unknown_extensions_are_ignored() {
     let listening = Listening::start(1, echo()).await;
-    let plain = opening().encode();
+    let plain = handshake_request().encode();
     let body = [&plain[10..plain.len() - 6], &[3, 0], b"new"].concat();
     let mut message = [&plain[..8], &u16::try_from(body.len()).unwrap().to_le_bytes(), &body].concat();
     message.extend(crc32c::crc32c(&message).to_le_bytes());
@@ -147,8 +147,9 @@ async fn a_caller_refuses_a_wiped_peer_that_accepts_it() {
 #[tokio::test]
 async fn an_older_connection_is_refused_while_a_newer_one_is_open() {
     let listening = Listening::start(1, echo()).await;
-    let newer = accepted(listening.socket_addr(), &HandshakeRequest { connection: 5, ..opening() }).await;
-    let older = HandshakeRequest { connection: 4, ..opening() };
+    let newer =
+        accepted(listening.socket_addr(), &HandshakeRequest { connection: 5, ..handshake_request() }).await;
+    let older = HandshakeRequest { connection: 4, ..handshake_request() };
     let (_stream, reply) = greet_raw(listening.socket_addr(), &older.encode()).await;
     let HandshakeResponse::Refused { code, .. } = reply else { panic!("{reply:?}") };
     assert_eq!(code, RefusalReason::Stale as u8);
@@ -161,8 +162,9 @@ async fn an_older_connection_is_refused_while_a_newer_one_is_open() {
 async fn a_newer_connection_of_the_same_node_and_lane_replaces_the_older_one() {
     let listening = Listening::start(1, echo()).await;
     let mut lost = listening.peering.disconnects();
-    let older = accepted(listening.socket_addr(), &HandshakeRequest { connection: 5, ..opening() }).await;
-    let mut rebooted = opening();
+    let older =
+        accepted(listening.socket_addr(), &HandshakeRequest { connection: 5, ..handshake_request() }).await;
+    let mut rebooted = handshake_request();
     rebooted.hello.boot += 1;
     let mut newer = accepted(listening.socket_addr(), &rebooted).await;
     closed(older).await;
@@ -214,7 +216,7 @@ async fn a_joining_node_keeps_its_connections_to_the_cluster_that_admits_it() {
 
 #[tokio::test]
 async fn a_member_refuses_a_node_without_a_cluster_and_suggests_the_join_flag() {
-    is_refused(RefusalReason::NoCluster, |opening| opening.hello.cluster = None).await;
+    is_refused(RefusalReason::NoCluster, |request| request.hello.cluster = None).await;
     let listening = Listening::start(1, echo()).await;
     let empty = TcpTransport::new(Peering::new(identity(2, None), Arc::new(|_: &Hello| Ok(()))));
     let Err(CallError::NotSent(text)) = call(&empty, &listening.address, "a vote").await else {

@@ -139,8 +139,8 @@ pub fn call(
     transport.call(to, PeerLane::Consensus, CallKind::Append, body.into(), LONG)
 }
 
-/// A valid opening from node 2 of cluster 7 to node 1.
-pub fn opening() -> HandshakeRequest {
+/// A valid handshake request from node 2 of cluster 7 to node 1.
+pub fn handshake_request() -> HandshakeRequest {
     HandshakeRequest { lane: CONSENSUS, to: 1, connection: 0, hello: identity(2, Some(7)).hello() }
 }
 
@@ -153,8 +153,8 @@ pub async fn greet_raw(to: SocketAddr, bytes: &[u8]) -> (TcpStream, HandshakeRes
 }
 
 /// An accepted connection to write raw frames to.
-pub async fn accepted(to: SocketAddr, opening: &HandshakeRequest) -> TcpStream {
-    let (stream, reply) = greet_raw(to, &opening.encode()).await;
+pub async fn accepted(to: SocketAddr, request: &HandshakeRequest) -> TcpStream {
+    let (stream, reply) = greet_raw(to, &request.encode()).await;
     assert!(matches!(reply, HandshakeResponse::Accepted { .. }), "{reply:?}");
     stream
 }

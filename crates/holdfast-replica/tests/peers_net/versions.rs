@@ -9,7 +9,7 @@ use holdfast_replica::network::{
 };
 use holdfast_replica::runtime::env::CallError;
 
-use crate::support::{Listening, call, echo, greet_raw, hello, opening, version_range};
+use crate::support::{Listening, call, echo, greet_raw, handshake_request, hello, version_range};
 
 /// A node's supported range and cluster version. 0 means no cluster.
 type Side = ((u16, u16), u16);
@@ -126,7 +126,7 @@ async fn only_an_outdated_node_is_told_to_upgrade() {
 async fn an_accepted_peer_is_told_the_newest_common_version() {
     let (mine, _) = peering(side(1, ((1, 3), 1)));
     let listening = Listening::start_as(1, mine, echo()).await;
-    let mut theirs = opening();
+    let mut theirs = handshake_request();
     theirs.hello.supported_versions = version_range(1, 2);
     let (_stream, reply) = greet_raw(listening.socket_addr(), &theirs.encode()).await;
     let HandshakeResponse::Accepted { version, hello } = reply else { panic!("{reply:?}") };

@@ -17,7 +17,7 @@ use crate::runtime::env::{PeerAddress, PeerLane};
 /// Runs the handshake of an inquiry, and hangs up. Returns `None` unless a node with that id answers.
 ///
 /// It waits for a slow DNS lookup, and never uses a last known address.
-pub(crate) fn greet(peering: &Peering, to: PeerAddress) -> BoxFuture<'static, Option<Hello>> {
+pub(crate) fn identify_node(peering: &Peering, to: PeerAddress) -> BoxFuture<'static, Option<Hello>> {
     let link = inquiry_link(peering, to);
     async move {
         let addresses = link.peering.resolver.resolve(&link.to.addr, LOOKUP_TIMEOUT).await.ok()?;
