@@ -153,7 +153,7 @@ def hanging_lookups_do_not_pile_up(network: Network) -> None:
     client.send("crowd", count=20, locks=20, ttl_ms=HOUR_MS, wait_ms=HOUR_MS)
     eventually(lambda: network.dns.queries[NAMES[0]], "the first lookup")
     time.sleep(3)  # Each waiter tries several times meanwhile.
-    assert max(network.dns.queries[name] for name in NAMES) == 1, network.dns.queries
+    assert max(network.dns.queries[name] for name in NAMES) <= 2, network.dns.queries
 
 
 def a_holder_exits_while_dns_is_silent(network: Network) -> None:

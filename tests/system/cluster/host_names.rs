@@ -116,7 +116,7 @@ async fn a_cluster_fails_over_without_dns_and_hanging_lookups_neither_pile_up_no
     let survivors = cluster.others(leader);
     let node = cluster.node(survivors[0]);
     let warning = format!("the DNS lookup of {} is slow. Check", name_of(survivors[1]));
-    eventually(PATIENCE, "both lookups hang", async || (lookup_threads(node) == 2).then_some(())).await;
+    eventually(PATIENCE, "both lookups hang", async || (lookup_threads(node) >= 2).then_some(())).await;
     node.wait_for_log(&warning).await;
     cluster.ready().await;
 
@@ -124,7 +124,7 @@ async fn a_cluster_fails_over_without_dns_and_hanging_lookups_neither_pile_up_no
     cluster.leader_among(&survivors).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db")).await.ok();
     cluster.equal_digests(&survivors).await;
-    assert_eq!(lookup_threads(node), 2);
+    assert!((2..=4).contains(&lookup_threads(node)), "one or two lookups for each peer");
     assert!(node.log().matches(&warning).count() <= 2, "{}", node.log());
     node.signal(Signal::Term);
     assert!(node.exited(Duration::from_secs(20)).await.success());

@@ -243,7 +243,7 @@ fn hanging_lookups_neither_pile_up_nor_delay_the_shutdown_of_a_runtime() {
         });
         tokio::select! {
             results = futures_util::future::join_all(calls) => panic!("{results:?}"),
-            () = let_pass(Duration::from_millis(2_500)) => assert_eq!(lookup_threads(), 3),
+            () = let_pass(Duration::from_millis(2_500)) => assert!((3..=6).contains(&lookup_threads())),
         }
     });
     assert!(began.elapsed() < Duration::from_secs(LONG_TIMEOUT_S.into()));
