@@ -19,6 +19,9 @@ pub const LOOKUP_GRACE: Duration = Duration::from_millis(100);
 /// A DNS lookup that takes longer is slow. It is logged, and a dial that has no earlier result stops waiting for it.
 pub const LOOKUP_SLOW_AFTER: Duration = Duration::from_millis(500);
 
+/// How long a DNS lookup may run before a second query is sent, in case a packet of the first was lost.
+pub const LOOKUP_HEDGE_AFTER: Duration = Duration::from_millis(750);
+
 /// How long the result of a slow lookup counts as current. This exceeds the pause of every loop that retries a dial.
 pub const LATE_RESULT_VALIDITY: Duration = Duration::from_secs(2);
 

@@ -4,6 +4,9 @@
 //! the runtime nor the process waits for. A name has at most one lookup in flight, and all callers share it. The result
 //! is kept even if every caller has stopped waiting, so the next attempt can use it.
 //!
+//! A lost packet would stall all those callers, so a slow lookup is *hedged* with a second query to the system's
+//! resolver. The lookup ends when its first query ends or the second succeeds, and the other result is discarded.
+//!
 //! See `docs/design/name-resolution.md`.
 
 use std::collections::BTreeMap;
@@ -15,7 +18,9 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::limits::{HOST_NAMES_MAX, LATE_RESULT_VALIDITY, LOOKUP_GRACE, LOOKUP_SLOW_AFTER};
+use super::limits::{
+    HOST_NAMES_MAX, LATE_RESULT_VALIDITY, LOOKUP_GRACE, LOOKUP_HEDGE_AFTER, LOOKUP_SLOW_AFTER,
+};
 use super::throttle::Throttle;
 
 type ResolveHost = dyn Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync;
@@ -23,6 +28,7 @@ type ResolveHost = dyn Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync;
 /// Resolves `HOST:PORT` addresses. An IP address needs no lookup.
 pub struct Resolver {
     resolve_host: Arc<ResolveHost>,
+    hedge_after: Duration,
     names: Mutex<BTreeMap<String, watch::Sender<NameState>>>,
     warnings: Mutex<Throttle>,
 }
@@ -52,6 +58,9 @@ pub enum LookupError {
 struct NameState {
     /// When the lookup in flight started.
     running_since: Option<Instant>,
+    /// The number of threads that wait for the system's resolver, including one whose lookup has already ended.
+    queries: usize,
+    hedged_at: Option<Instant>,
     latest: Option<Outcome>,
     /// The result of the last successful lookup, without ports.
     addresses: Vec<SocketAddr>,
@@ -82,7 +91,12 @@ impl Default for Resolver {
 
 impl Resolver {
     fn new(resolve_host: impl Fn(&str) -> io::Result<Vec<SocketAddr>> + Send + Sync + 'static) -> Self {
-        Self { resolve_host: Arc::new(resolve_host), names: Mutex::default(), warnings: Mutex::default() }
+        Self {
+            resolve_host: Arc::new(resolve_host),
+            hedge_after: LOOKUP_HEDGE_AFTER,
+            names: Mutex::default(),
+            warnings: Mutex::default(),
+        }
     }
 
     /// Returns the addresses that DNS currently has for `address`, and waits up to `patience` for them.
@@ -156,23 +170,22 @@ impl Resolver {
         let (mut started, mut is_new) = (Instant::now(), false);
         state.send_modify(|state| {
             is_new = state.running_since.is_none();
+            state.queries += usize::from(is_new);
             // The time is read under the lock, so that it is later than the start of every finished lookup.
             started = *state.running_since.get_or_insert_with(Instant::now);
         });
+        let (resolve_host, hedge_after) = (self.resolve_host.clone(), self.hedge_after);
+        let lookup = Lookup { host: host.to_owned(), port, started, state, resolve_host, hedge_after };
         if is_new {
-            let (resolve_host, name, shared) = (self.resolve_host.clone(), host.to_owned(), state.clone());
-            let run = move || finish(&shared, started, resolve_host(&name));
-            if let Err(error) = std::thread::Builder::new().name("dns-lookup".to_owned()).spawn(run) {
-                finish(&state, started, Err(error));
-            }
+            lookup.spawn(Query::First);
         }
-        Ok(Lookup { host: host.to_owned(), port, started, state })
+        Ok(lookup)
     }
 
     fn state_of(&self, host: &str) -> watch::Sender<NameState> {
         let mut names = self.names.lock().expect("no holder panics");
         if names.len() >= HOST_NAMES_MAX && !names.contains_key(host) {
-            let idle = names.iter().filter(|(_, state)| state.borrow().running_since.is_none());
+            let idle = names.iter().filter(|(_, state)| state.borrow().queries == 0);
             let oldest =
                 idle.min_by_key(|(_, state)| state.borrow().latest.as_ref().map(|latest| latest.finished));
             if let Some(oldest) = oldest.map(|(name, _)| name.clone()) {
@@ -203,8 +216,24 @@ fn split(address: &str) -> Option<(&str, u16)> {
     Some((host.trim_matches(['[', ']']), port.parse().ok()?))
 }
 
-fn finish(state: &watch::Sender<NameState>, started: Instant, result: io::Result<Vec<SocketAddr>>) {
+/// One call of the system's resolver.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Query {
+    First,
+    Hedge,
+}
+
+fn finish(
+    state: &watch::Sender<NameState>,
+    started: Instant,
+    query: Query,
+    result: io::Result<Vec<SocketAddr>>,
+) {
     state.send_modify(|state| {
+        state.queries -= 1;
+        if state.running_since != Some(started) || (query == Query::Hedge && result.is_err()) {
+            return;
+        }
         let error = match result {
             Ok(addresses) if addresses.is_empty() => Some("the name has no address".to_owned()),
             Ok(addresses) => {
@@ -224,6 +253,8 @@ pub(super) struct Lookup {
     port: u16,
     started: Instant,
     state: watch::Sender<NameState>,
+    resolve_host: Arc<ResolveHost>,
+    hedge_after: Duration,
 }
 
 impl Lookup {
@@ -232,8 +263,40 @@ impl Lookup {
         let is_over =
             |state: &NameState| state.latest.as_ref().is_some_and(|latest| latest.started >= self.started);
         let mut changes = self.state.subscribe();
-        let state = changes.wait_for(is_over).await.expect("this lookup holds a sender");
-        self.failure(&state).map_or_else(|| Ok(self.with_port(&state)), Err)
+        loop {
+            self.hedge_if_due();
+            if let Ok(state) = timeout(self.hedge_after, changes.wait_for(is_over)).await {
+                let state = state.expect("this lookup holds a sender");
+                return self.failure(&state).map_or_else(|| Ok(self.with_port(&state)), Err);
+            }
+        }
+    }
+
+    fn hedge_if_due(&self) {
+        let is_due = self.state.send_if_modified(|state| {
+            let last_query = state.hedged_at.map_or(self.started, |at| at.max(self.started));
+            let is_due = state.running_since == Some(self.started)
+                && state.queries == 1
+                && last_query.elapsed() >= self.hedge_after;
+            if is_due {
+                state.queries += 1;
+                state.hedged_at = Some(Instant::now());
+            }
+            is_due
+        });
+        if is_due {
+            self.spawn(Query::Hedge);
+        }
+    }
+
+    /// Runs a query that has already been counted.
+    fn spawn(&self, query: Query) {
+        let (resolve_host, host) = (self.resolve_host.clone(), self.host.clone());
+        let (state, started) = (self.state.clone(), self.started);
+        let run = move || finish(&state, started, query, resolve_host(&host));
+        if let Err(error) = std::thread::Builder::new().name("dns-lookup".to_owned()).spawn(run) {
+            finish(&self.state, started, query, Err(error));
+        }
     }
 
     /// Waits up to `patience`. If that is too short and the previous lookup failed, returns that failure.
@@ -303,7 +366,7 @@ mod tests {
             Ok(Some(ip)) => Ok(vec![SocketAddr::new(ip.parse().unwrap(), 0)]),
             Ok(None) | Err(_) => Err(io::Error::other("unknown")),
         });
-        (resolver, respond)
+        (Resolver { hedge_after: PATIENCE, ..resolver }, respond)
     }
 
     fn at(ip: &str) -> Vec<SocketAddr> {
@@ -327,6 +390,28 @@ mod tests {
         respond.send(Some("192.0.2.1")).unwrap();
         assert_eq!(lookups[1].within(PATIENCE).await, Ok(at("192.0.2.1")));
         assert_eq!(lookups[2].within(PATIENCE).await.unwrap()[0].port(), 7101);
+    }
+
+    #[tokio::test]
+    async fn a_hanging_query_is_hedged_until_one_succeeds_and_its_own_result_is_then_discarded() {
+        let (report, mut queries) = tokio::sync::mpsc::unbounded_channel();
+        let resolver = Resolver::new(move |_| {
+            let (respond, response) = mpsc::channel::<io::Result<Vec<SocketAddr>>>();
+            report.send(respond).unwrap();
+            response.recv().unwrap()
+        });
+        let mut next_query = async || timeout(PATIENCE, queries.recv()).await.unwrap().unwrap();
+        let lookup = Resolver { hedge_after: SHORT, ..resolver }.start(NAME).unwrap();
+        let first = next_query().await;
+        let (result, ()) = tokio::join!(lookup.within(PATIENCE), async {
+            next_query().await.send(Err(io::Error::other("server failure"))).unwrap();
+            next_query().await.send(Ok(at("192.0.2.2"))).unwrap();
+        });
+        assert_eq!(result, Ok(at("192.0.2.2")));
+
+        first.send(Ok(at("192.0.2.1"))).unwrap();
+        lookup.state.subscribe().wait_for(|state| state.queries == 0).await.unwrap();
+        assert_eq!(lookup.last_known(), at("192.0.2.2"));
     }
 
     #[tokio::test]
@@ -361,7 +446,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_number_of_remembered_names_is_bounded() {
-        let resolver = Resolver::new(|_| Ok(at("192.0.2.1")));
+        let resolver = Resolver { hedge_after: PATIENCE, ..Resolver::new(|_| Ok(at("192.0.2.1"))) };
         for number in 0..=HOST_NAMES_MAX {
             resolver.resolve(&format!("n{number}.test:7201"), PATIENCE).await.unwrap();
         }
