@@ -7,6 +7,7 @@ use std::fs;
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
+use holdfast_replica::network::limits::LOOKUP_TIMEOUT;
 use holdfast_tests::{
     Addresses, Attempt, Cluster, Node, PATIENCE, Setup, Signal, eventually, holdfast, let_pass,
 };
@@ -142,6 +143,22 @@ async fn a_node_that_restarts_without_dns_waits_for_it() {
     assert!(!cluster.node(1).is_ready().await);
     dns.respond_after(Duration::ZERO);
     cluster.leader().await;
+}
+
+#[tokio::test]
+async fn two_nodes_that_start_apart_do_not_wait_for_the_hanging_name_of_the_third() {
+    let Some(dns) = NameServer::start("options timeout:30 attempts:5").await else { return };
+    let cluster = named_cluster(&dns, &[]).await;
+    cluster.equal_digests(&cluster.ids()).await;
+    cluster.kill_all();
+    dns.ignore(&name_of(3));
+    let election = async {
+        cluster.node(1).start();
+        cluster.node(1).wait_for_log("the DNS lookup of n3.test is slow").await;
+        cluster.node(2).start();
+        cluster.leader_among(&[1, 2]).await
+    };
+    tokio::time::timeout(LOOKUP_TIMEOUT, election).await.expect("node 1 stops waiting for the lookup");
 }
 
 #[tokio::test]

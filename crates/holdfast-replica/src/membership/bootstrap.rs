@@ -52,6 +52,8 @@ const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a slow DNS lookup, the first call can fail because the link is backing off or is still connecting.
 const ASKS_AFTER_SLOW_LOOKUP: u32 = 3;
+/// The pause before a peer that did not respond is asked again, while the lookup of another peer hangs.
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 /// Obstacles are logged only after this many rounds, because nodes do not start simultaneously.
 const QUIET_ROUNDS: u32 = 5;
 
@@ -195,7 +197,8 @@ impl<R: Runtime> Bootstrap<R> {
     /// Asks the other members for their introductions, and does not mistake slow DNS for an unreachable peer.
     ///
     /// It stops waiting for lookups soon after a majority has responded, so that the name of a dead machine cannot delay
-    /// an election.
+    /// an election. While it waits, it asks the failed peers again, because one that starts late may complete that
+    /// majority.
     async fn introductions_of_members(&self) -> Vec<Option<Introduction>> {
         let (others, voters) = (self.consensus.others(), self.consensus.membership().voters());
         let responding_voters = Watched::new(usize::from(voters.contains(&self.node.id)));
@@ -203,15 +206,27 @@ impl<R: Runtime> Bootstrap<R> {
             responding_voters.wait_for(|responding| *responding > voters.len() / 2).await;
             R::sleep(ASK_TIMEOUT * ASKS_AFTER_SLOW_LOOKUP).await;
         };
+        let pending_lookups = &Watched::new(others.len());
         let (responding_voters, voters) = (&responding_voters, &voters);
         let ask = |peer: PeerAddress| async move {
-            let intro = match self.transport.wait_for_dns(&peer, ASK_TIMEOUT).await {
-                Ok(()) => self.introduction_of(&peer).await.ok(),
-                Err(_) => match R::select2(self.ask_after_slow_lookup(&peer), has_waited_enough()).await {
-                    Select2::First(intro) => intro,
-                    Select2::Second(()) => None,
-                },
+            let end_lookup = || {
+                pending_lookups.change(|pending| {
+                    *pending -= 1;
+                    true
+                });
             };
+            let mut intro = if self.transport.wait_for_dns(&peer, ASK_TIMEOUT).await.is_ok() {
+                end_lookup();
+                self.introduction_of(&peer).await.ok()
+            } else {
+                let intro = Self::unless(has_waited_enough(), self.ask_after_slow_lookup(&peer)).await;
+                end_lookup();
+                intro.flatten()
+            };
+            if intro.is_none() {
+                let lookups_ended = pending_lookups.wait_for(|pending| *pending == 0);
+                intro = Self::unless(lookups_ended, self.ask_until_it_responds(&peer)).await;
+            }
             if intro.is_some() && voters.contains(&peer.node) {
                 responding_voters.change(|responding| {
                     *responding += 1;
@@ -221,6 +236,23 @@ impl<R: Runtime> Bootstrap<R> {
             intro
         };
         join_all(others.into_iter().map(ask)).await
+    }
+
+    /// Returns the result of `work`, unless `stop` completes first.
+    async fn unless<T>(stop: impl Future + Send, work: impl Future<Output = T> + Send) -> Option<T> {
+        match R::select2(work, stop).await {
+            Select2::First(result) => Some(result),
+            Select2::Second(_) => None,
+        }
+    }
+
+    async fn ask_until_it_responds(&self, peer: &PeerAddress) -> Introduction {
+        loop {
+            R::sleep(ASK_AGAIN_AFTER).await;
+            if let Ok(intro) = self.introduction_of(peer).await {
+                return intro;
+            }
+        }
     }
 
     async fn ask_after_slow_lookup(&self, peer: &PeerAddress) -> Option<Introduction> {

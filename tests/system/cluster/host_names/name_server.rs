@@ -22,6 +22,7 @@ struct Zone {
     records: BTreeMap<String, Vec<Ipv4Addr>>,
     delay: Duration,
     is_down: bool,
+    ignored_name: Option<String>,
 }
 
 pub(super) struct NameServer {
@@ -67,6 +68,11 @@ impl NameServer {
         (zone.delay, zone.is_down) = (delay, false);
     }
 
+    /// Ignores later queries for this name only.
+    pub(super) fn ignore(&self, name: &str) {
+        self.zone.lock().unwrap().ignored_name = Some(name.to_owned());
+    }
+
     /// Ignores all later queries.
     pub(super) fn stop_responding(&self) {
         self.zone.lock().unwrap().is_down = true;
@@ -83,8 +89,8 @@ async fn serve(socket: Arc<UdpSocket>, zone: Arc<Mutex<Zone>>) {
     loop {
         let (len, client) = socket.recv_from(&mut query).await.unwrap();
         let zone = zone.lock().unwrap();
-        if !zone.is_down {
-            let (socket, delay, response) = (socket.clone(), zone.delay, respond(&zone, &query[..len]));
+        if let Some(response) = respond(&zone, &query[..len]) {
+            let (socket, delay) = (socket.clone(), zone.delay);
             tokio::spawn(async move {
                 let_pass(delay).await;
                 socket.send_to(&response, client).await
@@ -94,14 +100,18 @@ async fn serve(socket: Arc<UdpSocket>, zone: Arc<Mutex<Zone>>) {
 }
 
 /// Builds the response to a query with one question (RFC 1035, section 4).
-fn respond(zone: &Zone, query: &[u8]) -> Vec<u8> {
+fn respond(zone: &Zone, query: &[u8]) -> Option<Vec<u8>> {
     let (mut labels, mut at) = (Vec::new(), HEADER_LEN);
     while query[at] != 0 {
         let end = at + 1 + usize::from(query[at]);
         labels.push(String::from_utf8_lossy(&query[at + 1..end]));
         at = end;
     }
-    let record = zone.records.get(&labels.join("."));
+    let name = labels.join(".");
+    if zone.is_down || zone.ignored_name.as_ref() == Some(&name) {
+        return None;
+    }
+    let record = zone.records.get(&name);
     let addresses = record.filter(|_| query[at + 1..at + 3] == TYPE_A).cloned().unwrap_or_default();
     let code = if record.is_some() { 0 } else { 3 }; // 3 is NXDOMAIN.
     let count = u8::try_from(addresses.len()).unwrap();
@@ -112,5 +122,5 @@ fn respond(zone: &Zone, query: &[u8]) -> Vec<u8> {
         response.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
         response.extend(address.octets());
     }
-    response
+    Some(response)
 }
