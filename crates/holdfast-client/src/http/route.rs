@@ -89,10 +89,11 @@ impl Route {
         fallback: Fallback,
         patience: Duration,
     ) -> Result<Self, Failure> {
-        let mut pending = match self {
+        let pending = match self {
             Self::Resolving(pending) => pending,
             _ => PendingLookup { lookup: Lookup::start(host), waiting_since: Instant::now(), patience },
         };
+        pending.lookup.hedge_if_due(host);
         let (waited, patience) = (pending.waiting_since.elapsed(), pending.patience);
         let interval = waited.clamp(POOL_CHECK_MIN, POOL_CHECK_MAX).min(patience.saturating_sub(waited));
         match (pending.lookup.result_within(interval).await, fallback.route(host)) {

@@ -24,6 +24,8 @@ pub(crate) enum Health {
     Slow,
     /// Both name servers are silent, so lookups hang.
     Silent,
+    /// One query for IPv4 addresses is lost, and then the name servers are up.
+    LosesOneQuery,
     /// Both name servers return an error.
     Failing,
 }
@@ -104,6 +106,10 @@ impl Zone {
         let (code, addresses) = match (self.health, self.records.get(&name)) {
             (Health::Silent, _) => return None,
             (Health::Slow, _) if server == NAME_SERVERS[0] => return None,
+            (Health::LosesOneQuery, _) if wants_ipv4 => {
+                self.health = Health::Up;
+                return None;
+            }
             (Health::Failing, _) => (SERVER_FAILURE, &[][..]),
             (_, None) => (NO_SUCH_NAME, &[][..]),
             (_, Some(addresses)) => (0, if wants_ipv4 { &addresses[..] } else { &[] }),

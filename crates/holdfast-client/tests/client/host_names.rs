@@ -76,6 +76,14 @@ async fn a_silent_first_name_server_uses_up_neither_the_timeout_nor_the_lease() 
 }
 
 #[tokio::test]
+async fn an_acquire_does_not_wait_for_a_lost_query() {
+    let Some(dns) = isolate("an_acquire_does_not_wait_for_a_lost_query", LONG_TIMEOUT_S) else { return };
+    let _node = node(&dns, 1, 30_000).await;
+    dns.set_health(Health::LosesOneQuery);
+    client(1).acquire("db", &Acquire::default()).await.unwrap();
+}
+
+#[tokio::test]
 async fn an_acquire_gets_past_a_silent_and_a_frozen_address_with_slow_dns() {
     let test = "an_acquire_gets_past_a_silent_and_a_frozen_address_with_slow_dns";
     let Some(dns) = isolate(test, 2) else { return };
