@@ -68,9 +68,8 @@ final class Resolver {
                     .filter(it -> !it.routes().isLiteral())
                     .forEach(it -> it.lookups().startUnlessEndedSince(request.callBeganNanos()));
         }
-        if (request.lane() != Lane.GENERAL && host.routes().hasAddresses() && !(isQuick && lookup.hasSucceeded())) {
-            boolean isGuess = !lookup.hasSucceeded(); // Read this first, because the lookup may end at any moment.
-            return new Choice(host.routes().byAddress(), isGuess);
+        if (request.lane() != Lane.GENERAL && host.routes().hasAddresses() && !lookup.hasSucceeded()) {
+            return new Choice(host.routes().byAddress(), true);
         }
         if (!lookup.await(TRY_WAIT.minusNanos(System.nanoTime() - began))) {
             throw new ConnectException("cannot resolve the host name: the DNS lookup has not finished");
