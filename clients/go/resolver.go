@@ -14,6 +14,8 @@ import (
 const (
 	// slowLookup is how long a holder waits for a lookup before it uses the last known addresses.
 	slowLookup = 200 * time.Millisecond
+	// hedgeAfter is less than lookupWait, so that the first retry sends the second query.
+	hedgeAfter = 750 * time.Millisecond
 	// lookupWait is how long a try waits for a lookup. It is less than firstTryTimeout, so that the error names the cause.
 	lookupWait       = 800 * time.Millisecond
 	lateResultAgeMax = 10 * time.Second
@@ -37,14 +39,18 @@ type resolver struct {
 type host struct {
 	known   []string        // From the last successful lookup.
 	guessed map[string]bool // The addresses that connections have used without a lookup, and that none has returned since.
+	queries int             // How many are running, including one whose lookup has already ended.
 	pending *lookup
 	last    *lookup
 }
 
 func newHost() *host { return &host{guessed: map[string]bool{}} }
 
+// A lookup that is slow is hedged with a second query, in case a packet was lost. It ends when its first query ends or
+// the second succeeds, and the other result is discarded.
 type lookup struct {
 	began     time.Time
+	hedgeAt   time.Time
 	done      chan struct{} // Closed when the fields below are set.
 	ended     time.Time
 	addresses []string
@@ -151,7 +157,11 @@ func (r *resolver) begin(ctx context.Context, name string) (_ *lookup, since tim
 	if l := h.last; l != nil && l.err == nil && l.ended.After(since) && l.ended.Sub(l.began) >= slowLookup {
 		return l, since
 	}
-	return r.lookUp(name, h), since
+	l := r.lookUp(name, h)
+	if h.queries == 1 && time.Now().After(l.hedgeAt) {
+		r.startQuery(name, h)
+	}
+	return l, since
 }
 
 // isQuick waits until the lookup ends or turns out to be slow. In that case it looks up the other endpoints too, so that
@@ -178,16 +188,30 @@ func (r *resolver) lookUpAll(isOutdated func(last *lookup) bool) {
 func (r *resolver) lookUp(name string, h *host) *lookup {
 	if h.pending == nil {
 		h.pending = &lookup{began: time.Now(), done: make(chan struct{})}
-		go r.run(name, h, h.pending)
+		r.startQuery(name, h)
 	}
 	return h.pending
 }
 
-func (r *resolver) run(name string, h *host, l *lookup) {
-	defer close(l.done)
-	l.addresses, l.err = net.DefaultResolver.LookupHost(r.life, name)
-	l.ended = time.Now()
+// startQuery starts a query for the pending lookup. The caller holds the mutex.
+func (r *resolver) startQuery(name string, h *host) {
+	isHedge := !h.pending.hedgeAt.IsZero()
+	h.pending.hedgeAt = time.Now().Add(hedgeAfter)
+	h.queries++
+	go r.run(name, h, h.pending, isHedge)
+}
+
+func (r *resolver) run(name string, h *host, l *lookup, isHedge bool) {
+	// Unlike LookupIPAddr, LookupHost does not merge concurrent queries for a name.
+	addresses, err := net.DefaultResolver.LookupHost(r.life, name)
 	r.mu.Lock()
+	h.queries--
+	if h.pending != l || isHedge && err != nil {
+		r.mu.Unlock()
+		return
+	}
+	defer close(l.done)
+	l.addresses, l.err, l.ended = addresses, err, time.Now()
 	hasMoved := false
 	if l.err == nil {
 		for _, address := range l.addresses {

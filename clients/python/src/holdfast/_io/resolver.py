@@ -24,6 +24,7 @@ Address = tuple[socket.AddressFamily, Any]
 _SLOW = 0.2
 # How long a try waits for a lookup. It is less than the first try's timeout, so that the error can name the cause.
 _TRY_WAIT = 0.8
+_HEDGE_AFTER = 0.75
 _LATE_RESULT_AGE_MAX = 10.0
 _REFRESH_AFTER = 60.0
 _RETRY_AFTER = 5.0
@@ -81,6 +82,7 @@ class Resolver:
         host.look_up(may_block=True)
         if not host.is_slow:
             return None
+        host.hedge_if_due()
         self._look_up_others(it)
         now = clock.now()
         if host.addresses and now - max(it.call_began, host.silent_since) >= self._outage:
@@ -97,6 +99,7 @@ class Resolver:
         if not (host.result and host.result.is_fresh_for(it)):
             host.look_up()
             if host.is_slow:
+                host.hedge_if_due()
                 self._look_up_others(it)
             elif host.is_pending and not is_overdue:
                 return None
@@ -110,7 +113,11 @@ class Resolver:
 
 
 class Host:
-    """The addresses of one endpoint. It runs one lookup at a time, because a lookup cannot be cancelled."""
+    """The addresses of one endpoint. It runs one lookup at a time, because a lookup cannot be cancelled.
+
+    A slow lookup is hedged with a second query, in case a packet was lost. The lookup ends when its first query ends or
+    the second succeeds, and the other result is discarded.
+    """
 
     def __init__(self, endpoint: Endpoint, wake: Callable[[], None]) -> None:
         self.name = endpoint.host
@@ -120,6 +127,9 @@ class Host:
         self._port = endpoint.port
         self._wake = wake
         self._pending_since = math.inf
+        self._hedge_at = math.inf
+        self._queries = 0  # How many are running, including one whose lookup has already ended.
+        self._mutex = threads.new_mutex()
         self._failed_at: dict[Address, float] = {}
         with suppress(OSError):
             family = socket.AF_INET6 if ":" in self.name else socket.AF_INET
@@ -156,25 +166,39 @@ class Host:
             return
         self._pending_since = clock.now()
         self.silent_since = min(self.silent_since, self._pending_since)
-        try:
-            threads.start("holdfast-dns", partial(self._run, threads.for_background("socket", "getaddrinfo")))
-        except RuntimeError:
+        if not self._start_query(self._pending_since, is_hedge=False):
             if may_block:
-                self._run(socket.getaddrinfo)
+                self._run(socket.getaddrinfo, self._pending_since, is_hedge=False)
             self._pending_since = math.inf
 
-    def _run(self, getaddrinfo: Callable[..., Any]) -> None:
-        try:
-            found = getaddrinfo(self.name, self._port, type=socket.SOCK_STREAM)
-        except OSError as error:
-            self._finish(error)
-        else:
-            self.addresses = [(family, address) for family, _, _, _, address in found]
-            self._finish(None)
+    def hedge_if_due(self) -> None:
+        if (began := self._pending_since) < math.inf and self._queries == 1 and clock.now() >= self._hedge_at:
+            self._start_query(began, is_hedge=True)
 
-    def _finish(self, error: OSError | None) -> None:
-        self.result = _Result(self._pending_since, clock.now(), error)
-        if self.result.is_response:
-            self.silent_since = math.inf
-        self._pending_since = math.inf
+    def _start_query(self, began: float, *, is_hedge: bool) -> bool:
+        self._hedge_at = clock.now() + _HEDGE_AFTER
+        getaddrinfo = threads.for_background("socket", "getaddrinfo")
+        try:
+            threads.start("holdfast-dns", partial(self._run, getaddrinfo, began, is_hedge=is_hedge))
+        except RuntimeError:
+            return False
+        return True
+
+    def _run(self, getaddrinfo: Callable[..., Any], began: float, *, is_hedge: bool) -> None:
+        with self._mutex:
+            self._queries += 1
+        try:
+            found, error = getaddrinfo(self.name, self._port, type=socket.SOCK_STREAM), None
+        except OSError as failure:
+            found, error = [], failure
+        with self._mutex:
+            self._queries -= 1
+            if began != self._pending_since or (is_hedge and error):
+                return
+            if not error:
+                self.addresses = [(family, address) for family, _, _, _, address in found]
+            self.result = _Result(began, clock.now(), error)
+            if self.result.is_response:
+                self.silent_since = math.inf
+            self._pending_since = math.inf
         self._wake()
