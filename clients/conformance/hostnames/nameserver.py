@@ -9,6 +9,7 @@ from collections import Counter
 from typing import Literal
 
 _TYPE_A = 1
+_TYPE_AAAA = 28
 _SERVER_FAILURE = 2
 _NO_SUCH_NAME = 3
 
@@ -39,11 +40,12 @@ class NameServer:
         while length := query[at]:
             labels.append(query[at + 1 : at + 1 + length].decode().lower())
             at += 1 + length
-        name, is_for_address = ".".join(labels), query[at + 1 : at + 3] == struct.pack("!H", _TYPE_A)
+        name, (kind,) = ".".join(labels), struct.unpack_from("!H", query, at + 1)
+        is_for_address = kind == _TYPE_A
         # A lookup also asks for IPv6 addresses, and an outage must not begin between its two queries.
-        state = "up" if not is_for_address and self._half_answered[name] > 0 else self.state
+        state = "up" if kind == _TYPE_AAAA and self._half_answered[name] > 0 else self.state
         if state == "up":
-            self._half_answered[name] += 1 if is_for_address else -1
+            self._half_answered[name] += is_for_address - (kind == _TYPE_AAAA)
         self.queries[name] += is_for_address
         if state == "silent":
             return None

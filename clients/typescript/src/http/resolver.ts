@@ -6,27 +6,38 @@
  *
  * Node cannot cancel a lookup of the system's resolver, and does not exit until it has ended. Each name therefore has one
  * lookup at a time, and a lookup that only updates working addresses is skipped unless a name server responds quickly.
+ *
+ * A waiting call hedges a slow lookup with a second query, in case a packet was lost. The lookup ends when its first query
+ * ends or the second succeeds, and the other result is discarded.
  */
 
-import dns, { type LookupAddress } from "node:dns";
+import type { LookupAddress } from "node:dns";
 import { isIP } from "node:net";
 import { monotonicClock as now } from "../time/clock.js";
 import { wait } from "../time/wait.js";
+import {
+  dequeue,
+  enqueue,
+  hasFreeSlot,
+  isQueued,
+  type Outcome,
+  respondsWithin,
+  SLOW_MS,
+  systemLookup,
+} from "./lookups.js";
 import { LookupFailure } from "./wire.js";
 
-/** How long a holder waits for a lookup before it uses the last known addresses. */
-const SLOW_MS = 200;
 /** How long a try waits for a lookup. It is less than the try's timeout, so that the error names the cause. */
 const TRY_WAIT_MS = 800;
+/** Less than `TRY_WAIT_MS`, so that the first retry sends the second query. */
+const HEDGE_MS = 750;
 const LATE_RESULT_AGE_MAX_MS = 10_000;
 const REFRESH_MS = 60_000;
 const RETRY_MS = 5000;
 
-interface Result {
+interface Result extends Outcome {
   readonly began: number;
   readonly ended: number;
-  readonly addresses?: LookupAddress[];
-  readonly error?: Error;
 }
 
 export class Resolver {
@@ -39,7 +50,11 @@ export class Resolver {
 
   /** Keeps the addresses of all endpoints known, so that a holder can fail over without DNS. */
   refresh(): void {
-    for (const host of this.#hosts.values()) if (now() >= host.refreshAt) void host.refresh();
+    for (const host of this.#hosts.values()) if (now() >= host.refreshAt) void host.refreshInBackground();
+  }
+
+  close(): void {
+    for (const host of this.#hosts.values()) dequeue(host);
   }
 
   /** Returns the result of a lookup that has ended during this call, or throws `LookupFailure`. */
@@ -48,10 +63,12 @@ export class Resolver {
     const late = host.lateResult(callBegan);
     if (late) return late;
     const began = now();
-    const lookup = host.lookUp();
+    const lookup = this.#lookUpForCall(host);
     if (!(await wait(now, { until: began + SLOW_MS, or: lookup }))) {
       // The next try goes to another endpoint, and should not have to start from the beginning.
-      for (const other of this.#hosts.values()) if (!other.hasResultSince(callBegan)) void other.lookUp();
+      const hosts = [...this.#hosts.values()];
+      const next = hosts[(hosts.indexOf(host) + 1) % hosts.length];
+      if (next && !next.hasResultSince(callBegan) && hasFreeSlot()) void next.lookUp();
       if (!(await wait(now, { until: began + TRY_WAIT_MS, or: lookup }))) {
         throw new LookupFailure(`cannot resolve ${name}: the DNS lookup has not finished`);
       }
@@ -67,7 +84,7 @@ export class Resolver {
     if (host.known.length === 0) return this.fresh(name, callBegan);
     const late = host.lateResult(callBegan);
     if (late) return late;
-    const lookup = host.mayHaveMoved ? host.lookUp() : host.refresh();
+    const lookup = host.mayHaveMoved ? this.#lookUpForCall(host) : host.refresh();
     const began = now();
     await wait(now, { until: Math.min(host.pendingSince, began) + SLOW_MS, or: lookup });
     if (host.resolvedAt < began) for (const { address } of host.known) host.guessed.add(address);
@@ -83,6 +100,11 @@ export class Resolver {
   noteFailure(name: string): void {
     const host = this.#hosts.get(name);
     if (host) host.mayHaveMoved = true;
+  }
+
+  #lookUpForCall(host: Host): Promise<Result> {
+    void host.hedgeIfDue({ isOnlyName: this.#hosts.size === 1 });
+    return host.lookUp();
   }
 
   #host(name: string): Host {
@@ -104,7 +126,9 @@ class Host {
   readonly #name: string;
   readonly #onMoved: () => void;
   #pending: Promise<Result> | undefined;
-  #refreshing: Promise<unknown> | undefined;
+  #endPending: ((outcome: Outcome) => void) | undefined;
+  #hedgeAt = Infinity;
+  #probe: Promise<boolean> | undefined;
   #last: Result | undefined;
 
   constructor(name: string, onMoved: () => void) {
@@ -127,25 +151,50 @@ class Host {
     return this.#pending;
   }
 
-  /** Looks the name up, unless that has been done before and DNS is now slow. */
-  refresh(): Promise<unknown> {
-    if (this.#pending || !this.#last || this.#name === "localhost") return this.lookUp();
+  /** A name that hangs must not take the last slot, if the lookup of another endpoint may need it. */
+  async hedgeIfDue({ isOnlyName }: { isOnlyName: boolean }): Promise<void> {
+    const [pending, end] = [this.#pending, this.#endPending];
+    if (!pending || now() < this.#hedgeAt || !hasFreeSlot()) return;
+    this.#hedgeAt = now() + HEDGE_MS;
+    const maySucceed = isOnlyName || (await respondsWithin(this.#name, HEDGE_MS));
+    if (!maySucceed || this.#pending !== pending || !hasFreeSlot()) return;
+    const outcome = await systemLookup(this.#name);
+    if (outcome.addresses) end?.(outcome);
+  }
+
+  async refresh(): Promise<void> {
+    if (this.#pending || (await this.#isWorthRefreshing())) await this.lookUp();
+  }
+
+  async refreshInBackground(): Promise<void> {
+    if (!(await this.#isWorthRefreshing()) || this.#pending) return;
+    enqueue(this);
+    if (this.#last) return;
+    // A failover needs this name's addresses, so a name that works does not wait behind one that hangs.
+    await wait(now, { until: now() + SLOW_MS, background: true });
+    if (isQueued(this) && (await respondsWithin(this.#name, TRY_WAIT_MS)) && isQueued(this)) void this.lookUp();
+  }
+
+  /** False if the name has been looked up before and DNS is now slow. */
+  async #isWorthRefreshing(): Promise<boolean> {
     this.refreshAt = now() + RETRY_MS;
-    this.#refreshing ??= respondsQuickly(this.#name).then((isQuick) => {
-      this.#refreshing = undefined;
-      return isQuick ? this.lookUp() : undefined;
+    if (!this.#last || this.#name === "localhost") return true;
+    this.#probe ??= respondsWithin(this.#name, SLOW_MS).finally(() => {
+      this.#probe = undefined;
     });
-    return this.#refreshing;
+    return this.#probe;
   }
 
   async #run(): Promise<Result> {
+    dequeue(this);
     const began = now();
     this.pendingSince = began;
     this.refreshAt = Infinity;
-    const outcome = await systemLookup(this.#name).then(
-      (addresses) => ({ addresses }),
-      (error: Error) => ({ error }),
-    );
+    this.#hedgeAt = began + HEDGE_MS;
+    const outcome = await new Promise<Outcome>((end) => {
+      this.#endPending = end;
+      void systemLookup(this.#name).then(end);
+    });
     const result: Result = { began, ended: now(), ...outcome };
     this.#last = result;
     this.#pending = undefined;
@@ -162,25 +211,5 @@ class Host {
     this.resolvedAt = now();
     this.mayHaveMoved = false;
     if (hasMoved) this.#onMoved();
-  }
-}
-
-/** Uses the same hints as `net.connect`. */
-function systemLookup(name: string): Promise<LookupAddress[]> {
-  const hints = process.platform === "win32" ? 0 : dns.ADDRCONFIG;
-  return new Promise((resolve, reject) => {
-    dns.lookup(name, { all: true, hints }, (error, addresses) => (error ? reject(error) : resolve(addresses)));
-  });
-}
-
-/** This query can be cancelled. Its result is useless, because it ignores the hosts file and the search domains. */
-async function respondsQuickly(name: string): Promise<boolean> {
-  try {
-    const servers = new dns.promises.Resolver();
-    const isQuick = await wait(now, { until: now() + SLOW_MS, or: servers.resolve4(name) });
-    servers.cancel();
-    return isQuick;
-  } catch {
-    return true; // This runtime has only the system's resolver.
   }
 }

@@ -103,6 +103,7 @@ export class HttpTransport implements Transport {
   }
 
   close(): void {
+    this.#resolver.close();
     this.#plain.close();
     this.#tlsPools?.close();
   }
