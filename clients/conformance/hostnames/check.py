@@ -14,7 +14,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from network import Network
-from scenarios import WITH_FALLBACK, WITHOUT_FALLBACK, Case
+from scenarios import WITH_FALLBACK, WITH_SECOND_LOOKUP, WITHOUT_FALLBACK, Case
 
 UNSHARE = ["unshare", "--map-root-user", "--mount", "--net"]
 SKIPPED = 77
@@ -25,12 +25,15 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--binary", required=True, metavar="FILE", help="the holdfast binary")
     parser.add_argument("--acquire-fallback", action="store_true", help="acquires use old addresses while DNS is down")
+    parser.add_argument("--single-lookup", action="store_true", help="the runtime runs one lookup per name at a time")
     parser.add_argument("--only", default="", metavar="TEXT", help="run only the cases whose name contains TEXT")
     parser.add_argument("--jobs", type=int, default=4, help="number of cases to run in parallel (default: %(default)s)")
     parser.add_argument("--inside", nargs=2, help=argparse.SUPPRESS)
     parser.add_argument("driver", nargs="+", help="the driver's command line, after --")
     args = parser.parse_args()
     cases = {it.__name__: it for it in (WITH_FALLBACK if args.acquire_fallback else WITHOUT_FALLBACK)}
+    if not args.single_lookup:
+        cases |= {it.__name__: it for it in WITH_SECOND_LOOKUP}
     if args.inside:
         name, outer_namespace = args.inside
         if mount_namespace() == outer_namespace:

@@ -21,6 +21,8 @@ class NameServer:
         self.records: dict[str, list[str]] = {}
         self.state: Literal["up", "silent", "failing"] = "up"
         self.delay_s = 0.0
+        self.withholds_next_address = False
+        self.withheld: list[threading.Timer] = []  # Starting one sends its response.
         self.queries: Counter[str] = Counter()
         self._half_answered: Counter[str] = Counter()
         self._socket = socket.socket(type=socket.SOCK_DGRAM)
@@ -33,7 +35,12 @@ class NameServer:
             if response := self._respond(query):
                 timer = threading.Timer(self.delay_s, self._socket.sendto, (response, client))
                 timer.daemon = True
-                timer.start()
+                (record_count,) = struct.unpack_from("!H", response, 6)
+                if self.withholds_next_address and record_count:
+                    self.withholds_next_address = False
+                    self.withheld.append(timer)
+                else:
+                    timer.start()
 
     def _respond(self, query: bytes) -> bytes | None:
         labels, at = [], 12

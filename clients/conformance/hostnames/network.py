@@ -58,6 +58,10 @@ class Network:
         NameServer("127.0.0.54").state = "silent"
         (self._directory / "resolv.conf").write_text("nameserver 127.0.0.54\nnameserver 127.0.0.53\n")
 
+    def use_one_endpoint(self) -> None:
+        """Call this before `start_client`."""
+        self._client_variables["HOLDFAST_ENDPOINTS"] = f"{NAMES[0]}:{PORT}"
+
     def silence_address(self, address: str) -> None:
         """Drops connection attempts like a dead machine: Linux does that while a listener's queue is full."""
         self._cleanup.enter_context(socket.create_server((address, PORT), backlog=0))

@@ -26,6 +26,22 @@ def an_acquire_skips_a_silent_node_with_a_silent_first_name_server(network: Netw
     acquire(network.start_client(), wait_ms=HOUR_MS)
 
 
+def a_second_lookup_overtakes_a_hanging_one_whose_result_is_then_ignored(network: Network) -> None:
+    network.use_one_endpoint()
+    network.dns.withholds_next_address = True
+    network.dns.records[NAMES[0]] = ["127.0.2.1"]
+    client = network.start_client()
+    client.send("acquire", name="db", ttl_ms=HOUR_MS)
+    eventually(lambda: network.dns.withheld, "the first lookup")
+    network.dns.records[NAMES[0]] = [network.relays[0].address]
+    client.expect("acquired")
+    network.dns.state = "failing"
+    network.dns.withheld[0].start()
+    network.dns.withheld[0].join()
+    network.relays[0].drop_connections()
+    renew_and_release(client)
+
+
 def a_holder_fails_over_while_dns_is_silent(network: Network) -> None:
     client = start_holder(network)
     network.dns.state = "silent"
@@ -245,3 +261,4 @@ COMMON: list[Case] = [
 ]
 WITH_FALLBACK: list[Case] = [an_acquire_falls_back_while_dns_is_down, *COMMON]
 WITHOUT_FALLBACK: list[Case] = [*COMMON, an_acquire_fails_while_dns_fails]
+WITH_SECOND_LOOKUP: list[Case] = [a_second_lookup_overtakes_a_hanging_one_whose_result_is_then_ignored]

@@ -39,7 +39,7 @@ class NameServiceTest {
         Path noCache = sandbox.write("security", "networkaddress.cache.ttl=0\nnetworkaddress.cache.negative.ttl=0\n");
         Sandbox.Child check = sandbox.start(
                 Sandbox.REPOSITORY.resolve("clients/conformance/hostnames/check.py"),
-                List.of("--binary", Nodes.PROGRAM, "--jobs=3", "--"),
+                List.of("--binary", Nodes.PROGRAM, "--jobs=3", "--single-lookup", "--"),
                 Sandbox.quick(Sandbox.JAVA),
                 "-XX:-UsePerfData",
                 "-Djava.security.properties=" + noCache,
