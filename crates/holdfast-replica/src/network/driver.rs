@@ -101,7 +101,7 @@ async fn read_responses(link: &Link, mut reader: FrameReader) -> End {
             Err(error) => return End::Read(error),
         };
         match frame.role {
-            FrameRole::CommandOutput => link.deliver(frame.id, Ok(frame.body)),
+            FrameRole::Response => link.deliver(frame.id, Ok(frame.body)),
             FrameRole::Failure => link.deliver(frame.id, Err(failure(&frame))),
             FrameRole::Request => return End::Read(ReadError::Frame(FrameError::Direction)),
         }

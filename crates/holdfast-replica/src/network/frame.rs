@@ -22,7 +22,7 @@ pub enum FrameRole {
     /// A request.
     Request,
     /// The response to the request with the same id.
-    CommandOutput,
+    Response,
     /// Reports that the request with the same id was not handled, or that its response could not be sent.
     Failure,
 }
@@ -31,13 +31,13 @@ impl FrameRole {
     fn flags(self) -> u8 {
         match self {
             Self::Request => 0,
-            Self::CommandOutput => FLAG_RESPONSE,
+            Self::Response => FLAG_RESPONSE,
             Self::Failure => FLAG_RESPONSE | FLAG_FAILURE,
         }
     }
 
     fn from_flags(flags: u8) -> Option<Self> {
-        [Self::Request, Self::CommandOutput, Self::Failure].into_iter().find(|role| role.flags() == flags)
+        [Self::Request, Self::Response, Self::Failure].into_iter().find(|role| role.flags() == flags)
     }
 }
 

@@ -205,7 +205,7 @@ fn response(id: u64, kind: u8, lane: PeerLane, body: Bytes) -> Frame {
     if len > len_max {
         return failure(id, kind, format!("a response of {len} bytes is over the limit of {len_max}"));
     }
-    Frame { id, kind, role: FrameRole::CommandOutput, body }
+    Frame { id, kind, role: FrameRole::Response, body }
 }
 
 fn failure(id: u64, kind: u8, text: String) -> Frame {

@@ -424,7 +424,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
             .encode(),
         ),
         ("frame request", frame(FrameRole::Request)),
-        ("frame answer", frame(FrameRole::CommandOutput)),
+        ("frame answer", frame(FrameRole::Response)),
         ("frame failure", frame(FrameRole::Failure)),
         (
             "append",

@@ -12,8 +12,7 @@ use proptest::prelude::*;
 const BODY_LEN_MAX: usize = 100_000;
 
 fn frames() -> impl Strategy<Value = Frame> {
-    let role =
-        prop_oneof![Just(FrameRole::Request), Just(FrameRole::CommandOutput), Just(FrameRole::Failure)];
+    let role = prop_oneof![Just(FrameRole::Request), Just(FrameRole::Response), Just(FrameRole::Failure)];
     let body = prop_oneof![
         9 => proptest::collection::vec(any::<u8>(), 0..200),
         1 => proptest::collection::vec(any::<u8>(), 0..BODY_LEN_MAX),

@@ -147,7 +147,7 @@ async fn a_length_over_the_limit_ends_the_connection_before_the_rest_arrives() {
 #[tokio::test]
 async fn an_unsolicited_response_closes_the_connection() {
     let mut out = BytesMut::new();
-    let response = Frame { id: 1, kind: 1, role: FrameRole::CommandOutput, body: "42".into() };
+    let response = Frame { id: 1, kind: 1, role: FrameRole::Response, body: "42".into() };
     frame::encode(&response, &mut out);
     ends_the_connection(&out).await;
 }
