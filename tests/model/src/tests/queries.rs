@@ -1,6 +1,6 @@
 //! Model queries that only the random scripts use.
 
-use holdfast_core::{AttemptKey, LockName, Origin, SessionId, SessionKey, Share};
+use holdfast_core::{AttemptKey, ClusterVersion, LockName, Origin, SessionId, SessionKey, Share};
 
 use crate::rules::keys::StoredKey;
 use crate::rules::{Attempt, Model, State};
@@ -42,6 +42,13 @@ impl Model {
         let candidates: Vec<_> =
             (0..self.attempts.len()).filter(|at| condition(&self.attempts[*at])).collect();
         Some(candidates[choice.checked_rem(candidates.len())?])
+    }
+
+    /// Whether a retry of this multi-lock attempt may leave an index stale, as it does in old cluster versions. The model
+    /// does not imitate that fault, so scripts raise the version instead.
+    pub(crate) fn has_faulty_retry(&self, many: AttemptKey) -> bool {
+        let waits = |part: &Attempt| part.many == Some(many) && matches!(part.state, State::Waits { .. });
+        self.version < ClusterVersion::CONSISTENT_GRANT_ORDER && self.attempts.iter().any(waits)
     }
 
     pub(crate) fn origin_of(&self, key: &AttemptKey) -> Option<Origin> {

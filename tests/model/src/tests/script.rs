@@ -465,6 +465,9 @@ impl Action {
             Self::HandOver { who, to } => {
                 Op::HandOver { lock: who.lock(), key: who.key(), to: Owner::new(owner(*to)).unwrap() }
             }
+            Self::AcquireMany { targets, .. } if model.has_faulty_retry(targets.key()) => {
+                Op::RaiseVersion { to: ClusterVersion::CONSISTENT_GRANT_ORDER }
+            }
             Self::AcquireMany { targets, wait, origin, conflict } => {
                 Op::AcquireMany(targets.acquire(*wait, *origin, *conflict))
             }

@@ -43,8 +43,7 @@ impl Retry {
             ..attempt.asked.clone()
         };
         match attempt.many {
-            // Older versions leave an index stale, which the model does not imitate.
-            Some(_) if waiter.is_some() && model.version < ClusterVersion::CONSISTENT_GRANT_ORDER => {
+            Some(key) if model.has_faulty_retry(key) => {
                 Op::RaiseVersion { to: ClusterVersion::CONSISTENT_GRANT_ORDER }
             }
             Some(key) => {
