@@ -25,6 +25,7 @@ use crate::values::ids::{AttemptKey, Fence, Ticket};
 use crate::values::owner::Owner;
 use crate::values::share::Share;
 use crate::values::text::{LockName, Metadata};
+use crate::values::version::ClusterVersion;
 
 impl LockTable {
     /// Replaces the holder's metadata without renewing the lease.
@@ -42,6 +43,9 @@ impl LockTable {
         }
         let hold = hold.clone();
         self.indexes.bytes.holds = self.indexes.bytes.holds - former_bytes + hold_bytes(name, &hold);
+        if self.cluster.version >= ClusterVersion::PROCLAIM_CLAIMS_ALL_LOCKS {
+            self.claim_with(key);
+        }
         let grant = self.grant_of(&hold);
         if is_news {
             let what = EventKind::Changed { fence: grant.fence, metadata: metadata.clone() };

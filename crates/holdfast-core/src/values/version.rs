@@ -27,7 +27,7 @@ impl ClusterVersion {
     pub const FIFTH: Self = Self(5);
     /// Grants locks in the same order on every replica after a multi-lock waiter has retried at another node.
     pub const SIXTH: Self = Self(6);
-    /// Adds the command that clears a completed run.
+    /// Adds the command that clears a completed run, and lets a proclamation claim a multi-lock grant.
     pub const SEVENTH: Self = Self(7);
 }
 
@@ -72,6 +72,8 @@ impl ClusterVersion {
 
     /// An operator can clear a completed run.
     pub const CLEAR_RUN: Self = Self::SEVENTH;
+    /// A proclamation at any lock of a multi-lock grant claims the whole grant, as a renewal does.
+    pub const PROCLAIM_CLAIMS_ALL_LOCKS: Self = Self::SEVENTH;
 }
 
 impl Default for ClusterVersion {

@@ -1,8 +1,8 @@
 //! Proclamations and hand-overs in the model.
 
 use holdfast_core::{
-    AttemptKey, Cause, CommandOutput, EventKind, Fence, LockName, Metadata, Outcome, Owner, QuotaKind,
-    Rejection, Share,
+    AttemptKey, Cause, ClusterVersion, CommandOutput, EventKind, Fence, LockName, Metadata, Outcome, Owner,
+    QuotaKind, Rejection, Share,
 };
 
 use super::{Attempt, Model, State};
@@ -13,6 +13,9 @@ impl Model {
         let Some(at) = self.find(key).filter(is_held) else {
             return self.renew(key, None);
         };
+        if self.version >= ClusterVersion::PROCLAIM_CLAIMS_ALL_LOCKS {
+            self.mark_claimed(at);
+        }
         let attempt = &mut self.attempts[at];
         attempt.origins.clear();
         let State::Holds(hold) = &mut attempt.state else { panic!("it holds") };

@@ -72,7 +72,7 @@ impl Model {
             self.emit(*part, EventKind::Ended { fence, cause: Cause::Unclaimed, held_ms });
             self.attempts[*part].state = State::Waits { since, until };
             self.attempts[*part].origins = origins.clone();
-            // A proclamation at any lock but the first does not claim the grant, and the waiter keeps the new value.
+            // Before version 7, only a proclamation at the first lock claims the grant. The waiter keeps the new value.
             self.attempts[*part].asked.metadata = hold.metadata;
             locks.push(self.attempts[*part].asked.lock.clone());
         }

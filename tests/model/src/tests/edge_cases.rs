@@ -92,3 +92,17 @@ fn a_multi_lock_grant_that_is_taken_back_keeps_the_value_proclaimed_at_its_secon
         "{events:?}"
     );
 }
+
+#[test]
+fn from_version_7_a_proclamation_at_the_second_lock_makes_a_multi_lock_grant_final() {
+    for (to, is_final) in [(ClusterVersion::SIXTH, false), (ClusterVersion::SEVENTH, true)] {
+        let mut apply = table_and_model();
+        apply(0, vec![Op::RaiseVersion { to }, Op::Acquire(attempt(1, 1)), multi_lock_request(2)]);
+        apply(10, vec![Op::Release { lock: lock_name(0), key: AttemptKey([1; 16]) }]);
+        apply(
+            20,
+            vec![Op::Proclaim { lock: lock_name(0), key: AttemptKey([10; 16]), metadata: Metadata::NONE }],
+        );
+        assert_eq!(apply(30, vec![Op::Unclaim { lock: lock_name(1), fence: Fence(2) }]).is_empty(), is_final);
+    }
+}
