@@ -57,10 +57,10 @@ impl Counters {
         }
     }
 
-    /// Records a latency.
-    pub(crate) fn responded(&self, after: Duration) {
+    /// Ignores latencies outside the measured phase.
+    pub(crate) fn record_latency(&self, latency: Duration) {
         if self.is(Phase::Measured) {
-            self.latencies.lock().expect("nothing panics while it holds this").record(after);
+            self.latencies.lock().expect("nothing panics while it holds this").record(latency);
         }
     }
 

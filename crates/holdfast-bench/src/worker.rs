@@ -74,27 +74,27 @@ impl<T: Target> Worker<T> {
         match workload {
             Workload::Single | Workload::Pairs => {
                 self.client.acquire(name, Duration::ZERO).await?;
-                self.counters.responded(start.elapsed());
+                self.counters.record_latency(start.elapsed());
                 self.client.release().await?;
             }
             Workload::Hot => {
                 self.client.acquire(name, HOT_WAIT).await?;
-                self.counters.responded(start.elapsed());
+                self.counters.record_latency(start.elapsed());
                 // The hand-over is done; the release is part of the next one.
                 self.counters.done(self.settings.number);
                 return self.client.release().await;
             }
             Workload::Renew => {
                 self.client.renew().await?;
-                self.counters.responded(start.elapsed());
+                self.counters.record_latency(start.elapsed());
             }
             Workload::Reads => {
                 self.client.read().await?;
-                self.counters.responded(start.elapsed());
+                self.counters.record_latency(start.elapsed());
             }
             Workload::Mix => {
                 self.client.acquire(name, Duration::ZERO).await?;
-                self.counters.responded(start.elapsed());
+                self.counters.record_latency(start.elapsed());
                 for _ in 0..MIX_ROUNDS {
                     self.client.renew().await?;
                     self.client.read().await?;

@@ -98,8 +98,7 @@ impl<'a> Attempt<'a> {
         let fence = grant.granted().map(|(fence, _)| fence);
         let forced = self.forced.iter().filter(|(forced, _)| Some(*forced) == fence);
         end = forced.map(|(_, at)| *at).fold(end, u64::min);
-        for call in self.responded_between(grant.invoked, end).chain(self.unknown_between(grant.invoked, end))
-        {
+        for call in self.known_between(grant.invoked, end).chain(self.unknown_between(grant.invoked, end)) {
             if let Some(other) = sets_ttl_ms(call, self.ttl_min_ms).filter(|other| *other < ttl_ms) {
                 end = end.min(clock.lease_end_min(call.invoked.max(grant.invoked), other));
             }
@@ -111,7 +110,7 @@ impl<'a> Attempt<'a> {
     }
 
     /// The requests with a known outcome that overlap the interval from `after` to `before`.
-    fn responded_between(&self, after: u64, before: u64) -> impl Iterator<Item = &'a Operation> {
+    fn known_between(&self, after: u64, before: u64) -> impl Iterator<Item = &'a Operation> {
         let sent = self.calls.partition_point(|call| call.invoked < before);
         let calls = (0..sent).rev().take_while(move |at| self.reach[*at] > after).map(|at| self.calls[at]);
         calls.filter(move |call| !call.is_unknown() && call.completed > after)

@@ -220,12 +220,12 @@ impl Client {
     /// Runs the workload until this time.
     pub(crate) async fn run(mut self, workload: Workload, lock_kinds: Vec<LockKind>, until: Nanos) {
         while now() < until {
-            let workload = if one_in(4) { Workload::Singly } else { workload };
+            let workload = if one_in(4) { Workload::SingleLock } else { workload };
             match workload {
-                Workload::Singly => self.use_one(&lock_kinds, until).await,
+                Workload::SingleLock => self.use_one(&lock_kinds, until).await,
                 Workload::InSessions => self.use_session(&lock_kinds, until).await,
                 Workload::ManyAtOnce => self.use_many(&lock_kinds, until).await,
-                Workload::OneByOne => self.use_nested(&lock_kinds, until).await,
+                Workload::Nested => self.use_nested(&lock_kinds, until).await,
             }
         }
     }

@@ -306,7 +306,7 @@ impl Network {
         if arrived.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
             executor::yield_now().await;
         }
-        let responded = match kind {
+        let response_trigger = match kind {
             CallKind::Vote => Some(TriggerPoint::VoteGiven),
             _ => has_entries(kind, &body).then_some(TriggerPoint::EntriesAcknowledged),
         };
@@ -327,7 +327,7 @@ impl Network {
             false => drop(inbox), // Holding the inbox across the await would keep it alive after its node dies.
         }
         let response = told.await.ok()?; // A node that dies resets its connections.
-        if responded.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
+        if response_trigger.is_some_and(|point| self.triggers.reach(point, Place { node: to, peer: from })) {
             executor::yield_now().await;
         }
         if !self.cross(to, from).await && !self.retransmit(to, from, lane).await {

@@ -4,13 +4,13 @@
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Workload {
     /// One at a time.
-    Singly,
+    SingleLock,
     /// Several, kept by one session.
     InSessions,
     /// Several with one call.
     ManyAtOnce,
-    /// Nested: the client holds one lock while it waits for the next.
-    OneByOne,
+    /// The client holds one lock while it waits for the next.
+    Nested,
 }
 
 impl Workload {
@@ -18,8 +18,8 @@ impl Workload {
         match below(9) {
             0 | 1 => Self::InSessions,
             2 | 3 => Self::ManyAtOnce,
-            4 | 5 => Self::OneByOne,
-            _ => Self::Singly,
+            4 | 5 => Self::Nested,
+            _ => Self::SingleLock,
         }
     }
 }

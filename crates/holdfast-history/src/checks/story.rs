@@ -245,7 +245,7 @@ impl PendingCall<'_> {
             _ => None,
         });
         let (fence, ttl_ms) = grant.with_ttl(asked.unwrap_or(1_000));
-        self.responses(Outcome::Ok(Success::Granted {
+        self.complete_with(Outcome::Ok(Success::Granted {
             fence,
             ttl_ms,
             expires_in_ms: ttl_ms,
@@ -254,25 +254,25 @@ impl PendingCall<'_> {
     }
 
     pub(crate) fn released(self, fence: u64) {
-        self.responses(Outcome::Ok(Success::Released { fence: Some(fence) }));
+        self.complete_with(Outcome::Ok(Success::Released { fence: Some(fence) }));
     }
 
     pub(crate) fn forced(self, fence: u64) {
-        self.responses(Outcome::Ok(Success::Forced { fence }));
+        self.complete_with(Outcome::Ok(Success::Forced { fence }));
     }
 
     pub(crate) fn done(self) {
-        self.responses(Outcome::Ok(Success::Done));
+        self.complete_with(Outcome::Ok(Success::Done));
     }
 
     pub(crate) fn left(self) {
-        self.responses(Outcome::Ok(Success::Released { fence: None }));
+        self.complete_with(Outcome::Ok(Success::Released { fence: None }));
     }
 
     pub(crate) fn sees(self, holders: &[(&str, u64)], queue: &[&str]) {
         let holders = holders.iter().map(|(owner, fence)| holder(owner, *fence)).collect();
         let queue = queue.iter().map(|owner| (*owner).into()).collect();
-        self.responses(Outcome::Ok(Success::Seen { holders, queue }));
+        self.complete_with(Outcome::Ok(Success::Seen { holders, queue }));
     }
 
     pub(crate) fn sees_shares(self, holders: &[(&str, u64, Share)]) {
@@ -286,7 +286,7 @@ impl PendingCall<'_> {
             ..holder(owner, *fence)
         });
         let queue = queue.iter().map(|owner| (*owner).into()).collect();
-        self.responses(Outcome::Ok(Success::Seen { holders: holders.collect(), queue }));
+        self.complete_with(Outcome::Ok(Success::Seen { holders: holders.collect(), queue }));
     }
 
     pub(crate) fn sees_slots(self, holders: &[(u64, &[u32])]) {
@@ -295,28 +295,28 @@ impl PendingCall<'_> {
             slots: slots.to_vec(),
             ..holder("worker", *fence)
         });
-        self.responses(Outcome::Ok(Success::Seen { holders: holders.collect(), queue: vec![] }));
+        self.complete_with(Outcome::Ok(Success::Seen { holders: holders.collect(), queue: vec![] }));
     }
 
     pub(crate) fn limited(self, limit: u32) {
-        self.responses(Outcome::Ok(Success::Limited { limit }));
+        self.complete_with(Outcome::Ok(Success::Limited { limit }));
     }
 
     pub(crate) fn held_by(self, owner: &str, fence: u64) {
         let refusal = Refusal { holder: Some(holder(owner, fence)), ..crate::outcome::Code::Held.into() };
-        self.responses(Outcome::Refused(refusal));
+        self.complete_with(Outcome::Refused(refusal));
     }
 
     pub(crate) fn refused(self, code: &str) {
         let code: crate::outcome::Code = serde_json::from_value(code.into()).unwrap();
-        self.responses(Outcome::Refused(code.into()));
+        self.complete_with(Outcome::Refused(code.into()));
     }
 
     pub(crate) fn unknown(self) {
-        self.responses(Outcome::Unknown { why: String::new() });
+        self.complete_with(Outcome::Unknown { why: String::new() });
     }
 
-    fn responses(self, outcome: Outcome) {
+    fn complete_with(self, outcome: Outcome) {
         let (id, at_ns) = (self.story.next_id - 1, ns(self.completed_ms));
         self.story.entries.push(Entry::Complete(Complete { id, at_ns, outcome }));
     }

@@ -127,7 +127,7 @@ impl Run {
         match event {
             Event::Step(client) => self.step(client),
             Event::Arrive(call) => self.arrive(call),
-            Event::Success(call, client) => self.responded(call, client),
+            Event::Success(call, client) => self.handle_response(call, client),
             Event::GiveUp(call, client) => self.give_up(call, client),
             Event::HangUp(call) => self.service.hang_up(call, self.now),
             Event::Due => self.service.advance(self.now),
@@ -187,7 +187,7 @@ impl Run {
         }
     }
 
-    fn responded(&mut self, call: u64, client: usize) {
+    fn handle_response(&mut self, call: u64, client: usize) {
         let Some(outcome) = self.outcomes.remove(&call) else { return };
         if self.clients[client].waits_for == Some(call) {
             self.complete(call, client, outcome);

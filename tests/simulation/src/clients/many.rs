@@ -32,7 +32,7 @@ impl ManySpec {
         let first = self.first();
         // All parts share one owner label.
         let owner = AttemptSpec { attempt: self.key, ..*first }.owner();
-        let item = |spec: &AttemptSpec| Item { place: place(spec), share: spec.share };
+        let item = |spec: &AttemptSpec| Item { place: attempt_ref(spec), share: spec.share };
         let items = several(self.specs.iter().map(item).collect());
         ManyAttempt {
             key: self.key,
@@ -44,12 +44,12 @@ impl ManySpec {
         }
     }
 
-    fn places(specs: &[AttemptSpec]) -> LockList<AttemptRef> {
-        several(specs.iter().map(place).collect())
+    fn attempt_refs(specs: &[AttemptSpec]) -> LockList<AttemptRef> {
+        several(specs.iter().map(attempt_ref).collect())
     }
 }
 
-fn place(spec: &AttemptSpec) -> AttemptRef {
+fn attempt_ref(spec: &AttemptSpec) -> AttemptRef {
     AttemptRef { lock: spec.name(), key: spec.attempt }
 }
 
@@ -178,7 +178,7 @@ impl Client {
     async fn renew_many(&self, spec: &ManySpec, held: &[AttemptSpec]) {
         let is_named = one_in(3);
         let call = self.begin_all(if is_named { held } else { &spec.specs }, &Action::Renew);
-        let (key, named) = (spec.key, is_named.then(|| ManySpec::places(held)));
+        let (key, named) = (spec.key, is_named.then(|| ManySpec::attempt_refs(held)));
         let response = self
             .ask(&call, CALL_TIMEOUT, move |replica| {
                 let named = named.clone();
@@ -198,7 +198,7 @@ impl Client {
         let concerned = if is_named { held } else { &spec.specs };
         for _ in 0..3 {
             let call = self.begin_all(concerned, &Action::Release);
-            let (key, named) = (spec.key, is_named.then(|| ManySpec::places(held)));
+            let (key, named) = (spec.key, is_named.then(|| ManySpec::attempt_refs(held)));
             let response = self
                 .ask(&call, CALL_TIMEOUT, move |replica| {
                     let named = named.clone();

@@ -66,9 +66,9 @@ impl<'a> Asked<'a> {
                     asked.sessions.extend(on.session.map(|session| (on.acquire.key, session.id)));
                 }
                 Op::AcquireMany(many) if !asked.parts.contains_key(&many.key) => {
-                    let places: Vec<_> = many.items.iter().map(|item| &item.place).collect();
-                    asked.whole.extend(places.iter().map(|place| (place.key, many.key)));
-                    asked.parts.insert(many.key, places);
+                    let parts: Vec<_> = many.items.iter().map(|item| &item.place).collect();
+                    asked.whole.extend(parts.iter().map(|part| (part.key, many.key)));
+                    asked.parts.insert(many.key, parts);
                 }
                 _ => {}
             }
@@ -97,15 +97,15 @@ impl<'a> Asked<'a> {
     }
 
     /// The single-lock parts of a multi-lock attempt.
-    pub(crate) fn places(&self, whole: &AttemptKey) -> &[&'a AttemptRef] {
+    pub(crate) fn attempt_refs(&self, whole: &AttemptKey) -> &[&'a AttemptRef] {
         self.parts.get(whole).map_or(&[], Vec::as_slice)
     }
 
     /// The parts for the listed locks, or all parts if none are listed.
     pub(crate) fn parts(&self, whole: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Vec<AttemptKey> {
         match named {
-            Some(named) => named.iter().map(|place| place.key).collect(),
-            None => self.places(whole).iter().map(|place| place.key).collect(),
+            Some(named) => named.iter().map(|part| part.key).collect(),
+            None => self.attempt_refs(whole).iter().map(|part| part.key).collect(),
         }
     }
 }

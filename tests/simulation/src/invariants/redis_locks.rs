@@ -29,14 +29,16 @@ fn check_grants<'a>(events: impl Iterator<Item = &'a Event>) -> Option<Violation
         let others = holders.entry(&event.lock).or_default();
         match &event.what {
             EventKind::Acquired { fence, metadata, .. } => {
-                let is_take = metadata.as_json().contains("redis");
-                if fence.0 <= highest || others.values().any(|other_is_take| is_take || *other_is_take) {
+                let is_redis_lock = metadata.as_json().contains("redis");
+                if fence.0 <= highest
+                    || others.values().any(|other_is_redis_lock| is_redis_lock || *other_is_redis_lock)
+                {
                     let what =
                         format!("{} gets fence {fence} after {highest}, beside {others:?}", event.lock);
                     return Some(Violation::new(ONE_HOLDER, what));
                 }
                 highest = fence.0;
-                others.insert(*fence, is_take);
+                others.insert(*fence, is_redis_lock);
             }
             EventKind::Ended { fence, .. } => drop(others.remove(fence)),
             EventKind::Queued | EventKind::Left(_) | EventKind::Changed { .. } => {}
@@ -66,7 +68,9 @@ fn check_tokens(records: &[KeyRecord], forced: &BTreeSet<&str>) -> Vec<Violation
 
 /// The interval in which the client certainly held its Redis lock, and when its release was acknowledged.
 fn held_for_sure(take: &KeyRecord, records: &[KeyRecord]) -> (Range<Nanos>, Nanos) {
-    let KeyAction::Take { token: taken, ttl_ms, .. } = &take.action else { unreachable!("it is a take") };
+    let KeyAction::Take { token: taken, ttl_ms, .. } = &take.action else {
+        unreachable!("the record acquires a Redis lock")
+    };
     let (mut total_ms, mut releasing, mut released) = (*ttl_ms, Nanos::MAX, Nanos::MAX);
     for KeyRecord { action, invoked, returned, result } in records {
         let is_done = *result == KeyResult::Done(true);

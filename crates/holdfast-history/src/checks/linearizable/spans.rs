@@ -85,7 +85,7 @@ impl<'a, 'b> Spans<'a, 'b> {
                 Observed::NotHeld(place) if self.grants[place].until.0 < fact.by.invoked => place,
                 Observed::NotHeld(_) | Observed::Held(_) | Observed::Free => continue,
             };
-            self.has_ended_by(place, fact.by);
+            self.record_end(place, fact.by);
         }
     }
 
@@ -101,7 +101,7 @@ impl<'a, 'b> Spans<'a, 'b> {
             let gone: Vec<_> = there.range(..came).copied().filter(is_gone).collect();
             for place in gone {
                 there.remove(&place);
-                self.has_ended_by(place, read.by);
+                self.record_end(place, read.by);
             }
         }
     }
@@ -118,7 +118,7 @@ impl<'a, 'b> Spans<'a, 'b> {
         }
     }
 
-    fn has_ended_by(&mut self, place: usize, by: &'a Operation) {
+    fn record_end(&mut self, place: usize, by: &'a Operation) {
         self.ends[place].until = earlier(self.ends[place].until, (by.completed, Some(by)));
     }
 
