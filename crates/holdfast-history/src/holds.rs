@@ -24,10 +24,17 @@ pub(crate) struct Hold<'a> {
     pub(crate) known_by: &'a Operation,
     /// The earliest possible time of the grant.
     pub(crate) asked: u64,
-    /// The earliest possible end, and the operation that proves it.
-    pub(crate) sure_until: (u64, &'a Operation),
+    /// The earliest possible end according to the leases and to the responses that show the hold.
+    pub(crate) sure_until: EarliestEnd<'a>,
     /// The earliest possible end according to the leases alone.
-    pub(crate) leased_until: (u64, &'a Operation),
+    pub(crate) leased_until: EarliestEnd<'a>,
+}
+
+/// A time before which a hold cannot have ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct EarliestEnd<'a> {
+    pub(crate) at: u64,
+    pub(crate) proven_by: &'a Operation,
 }
 
 impl Hold<'_> {
@@ -235,10 +242,11 @@ fn holds<'a>(
             }
             if let (Some((_, ttl_ms)), Some(attempt)) = (operation.granted(), of_attempt) {
                 let until = attempt.lease_end_min(operation, ttl_ms, clock);
-                hold.leased_until = later(hold.leased_until, (until, operation));
+                hold.leased_until = later(hold.leased_until, EarliestEnd { at: until, proven_by: operation });
             }
             if fences_seen(operation).next().is_some() {
-                hold.sure_until = later(hold.sure_until, (operation.invoked, operation));
+                hold.sure_until =
+                    later(hold.sure_until, EarliestEnd { at: operation.invoked, proven_by: operation });
             }
             hold.sure_until = later(hold.sure_until, hold.leased_until);
             hold.share = hold.share.or_else(|| share_seen(operation, fence));
@@ -261,8 +269,8 @@ fn first_known<'a>(
         limit: requested_share.and_then(|(_, limit)| limit),
         known_by: by,
         asked: of_attempt.and_then(Attempt::asked).unwrap_or(0),
-        sure_until: (0, by),
-        leased_until: (0, by),
+        sure_until: EarliestEnd { at: 0, proven_by: by },
+        leased_until: EarliestEnd { at: 0, proven_by: by },
     }
 }
 
@@ -276,8 +284,8 @@ pub(crate) fn share_seen(operation: &Operation, fence: u64) -> Option<Share> {
     }
 }
 
-fn later<'a>(one: (u64, &'a Operation), other: (u64, &'a Operation)) -> (u64, &'a Operation) {
-    if other.0 > one.0 { other } else { one }
+fn later<'a>(one: EarliestEnd<'a>, other: EarliestEnd<'a>) -> EarliestEnd<'a> {
+    if other.at > one.at { other } else { one }
 }
 
 fn facts<'a>(

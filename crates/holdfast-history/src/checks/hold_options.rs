@@ -1,5 +1,10 @@
 //! Delays, minimum holds and maximum holds last as long as the acquire requested.
 //!
+//! A history only gives bounds for the times of a hold, so each check uses the bound that favours the service. A delay
+//! or a minimum hold is violated if the *latest* possible time of the next conflicting grant is before the *earliest*
+//! possible end of that period. A maximum hold is violated if the *lowest* possible age of the hold, plus the lease
+//! that it was just given, exceeds the maximum.
+//!
 //! Only acknowledged grants are checked, because the service may revoke any other grant immediately.
 
 use crate::attempt::Attempt;
@@ -7,60 +12,91 @@ use crate::conditions::HealthyTimes;
 use crate::history::{History, Operation};
 use crate::holds::{Hold, Lock};
 use crate::lease::{Clock, LATE_MAX_NS, ms};
-use crate::request::Request;
+use crate::request::{HoldOptions, Request};
 use crate::verdict::{Check, Violation};
 
 pub(super) fn check(lock: &Lock<'_>, history: &History, clock: Clock) -> Vec<Violation> {
     let times = HealthyTimes::of(history);
     let mut violations = Vec::new();
-    for (place, hold) in lock.holds.iter().enumerate() {
-        let Some(attempt) = lock.attempt_of(hold).filter(|attempt| attempt.fences.len() == 1) else {
-            continue;
-        };
-        let Some(grant) = attempt.acquires().find(|call| call.granted().is_some()) else { continue };
-        let Request::Acquire { options, .. } = grant.request else { continue };
-        let granted_before = |end: u64, what: &str| {
-            let next = lock.holds[place + 1..].iter().find(|next| !hold.is_compatible(next))?;
-            (next.known_at() < end).then(|| {
-                let (next_fence, fence, end) = (next.fence, hold.fence, ms(end));
-                let what =
-                    format!("fence {next_fence} was granted in the {what} of fence {fence}, before {end}");
-                Violation::new(Check::HoldOptions, what, &[grant, hold.leased_until.1, next.known_by])
-            })
-        };
-        // A hold that is never released ends by expiry or by force. The delay follows both. It counts from the time of
-        // the entry that ends the hold. Reads still show the hold until that entry is committed.
-        if let Some(delay_ms) = options.delay_ms.filter(|_| attempt.releases().is_empty()) {
-            violations.extend(granted_before(clock.lease_end_min(hold.leased_until.0, delay_ms), "delay"));
+    for (index, hold) in lock.holds.iter().enumerate() {
+        let Some(acknowledged) = AcknowledgedHold::of(hold, lock) else { continue };
+        let later = &lock.holds[index + 1..];
+        if let Some(end) = acknowledged.earliest_end_of_delay(clock) {
+            violations.extend(acknowledged.conflicting_grant_before(end, "delay", later));
         }
-        if let Some(min_ms) = options.min_hold_ms.filter(|_| !attempt.may_be_forced()) {
-            let min_ms = min_ms.min(attempt.ttl_min_ms).min(options.max_hold_ms.unwrap_or(u64::MAX));
-            violations.extend(granted_before(clock.lease_end_min(hold.asked, min_ms), "minimum hold"));
+        if let Some(end) = acknowledged.earliest_end_of_minimum_hold(clock) {
+            violations.extend(acknowledged.conflicting_grant_before(end, "minimum hold", later));
         }
-        if let Some(max_ms) = options.max_hold_ms {
-            violations.extend(lease_beyond(max_ms, hold, attempt, &times, clock));
-        }
+        violations.extend(acknowledged.lease_beyond_maximum_hold(&times, clock));
     }
     violations
 }
 
-/// Finds a lease that reaches beyond the maximum hold. `no_late_expiry` checks that each lease then ends.
-fn lease_beyond(
-    max_ms: u64,
-    hold: &Hold<'_>,
-    attempt: &Attempt<'_>,
-    times: &HealthyTimes,
-    clock: Clock,
-) -> Option<Violation> {
-    let is_beyond = |call: &&Operation| {
-        // Cluster time is certain to pass only in healthy times, and a leader change may lose some of it.
-        let healthy = times.between(hold.known_at(), call.invoked.max(hold.known_at()));
-        let held = healthy.saturating_sub(2 * LATE_MAX_NS);
-        call.granted().is_some_and(|(_, ttl_ms)| clock.lease_end_min(held, ttl_ms) > clock.at_most(max_ms))
-    };
-    let call = attempt.calls.iter().copied().find(is_beyond)?;
-    let what = format!("fence {} has a lease beyond its maximum hold of {max_ms} ms", hold.fence);
-    Some(Violation::new(Check::HoldOptions, what, &[hold.known_by, call]))
+/// A hold whose client received the grant, and whose attempt got no other hold.
+struct AcknowledgedHold<'a> {
+    hold: &'a Hold<'a>,
+    attempt: &'a Attempt<'a>,
+    /// The acquire that returned the grant.
+    grant: &'a Operation,
+    options: HoldOptions,
+}
+
+impl<'a> AcknowledgedHold<'a> {
+    fn of(hold: &'a Hold<'a>, lock: &'a Lock<'a>) -> Option<Self> {
+        let attempt = lock.attempt_of(hold).filter(|attempt| attempt.fences.len() == 1)?;
+        let grant = attempt.acquires().find(|call| call.granted().is_some())?;
+        let Request::Acquire { options, .. } = grant.request else { return None };
+        Some(Self { hold, attempt, grant, options })
+    }
+
+    /// A delay follows an expiry or a forced release, so it is only certain if the client never sent a release.
+    ///
+    /// The delay counts from the timestamp of the entry that ends the hold. Reads still show the hold until that entry
+    /// is committed, so only the leases give a lower bound for the start of the delay.
+    fn earliest_end_of_delay(&self, clock: Clock) -> Option<u64> {
+        let delay_ms = self.options.delay_ms.filter(|_| self.attempt.releases().is_empty())?;
+        Some(clock.lease_end_min(self.hold.leased_until.at, delay_ms))
+    }
+
+    /// A minimum hold starts no earlier than the first request, and only postpones the client's own release. A forced
+    /// release, the shortest TTL or the maximum hold can each end the hold sooner.
+    fn earliest_end_of_minimum_hold(&self, clock: Clock) -> Option<u64> {
+        let min_ms = self.options.min_hold_ms.filter(|_| !self.attempt.may_be_forced())?;
+        let certain_ms =
+            min_ms.min(self.attempt.ttl_min_ms).min(self.options.max_hold_ms.unwrap_or(u64::MAX));
+        Some(clock.lease_end_min(self.hold.asked, certain_ms))
+    }
+
+    /// Reports the first conflicting hold in `later` if a client had already seen it before `end`.
+    fn conflicting_grant_before(&self, end: u64, period: &str, later: &[Hold<'a>]) -> Option<Violation> {
+        let next = later.iter().find(|next| !self.hold.is_compatible(next))?;
+        (next.known_at() < end).then(|| {
+            let (next_fence, fence, end) = (next.fence, self.hold.fence, ms(end));
+            let what =
+                format!("fence {next_fence} was granted in the {period} of fence {fence}, before {end}");
+            Violation::new(
+                Check::HoldOptions,
+                what,
+                &[self.grant, self.hold.leased_until.proven_by, next.known_by],
+            )
+        })
+    }
+
+    /// Finds a lease that reaches beyond the maximum hold. `no_late_expiry` checks that each lease then ends.
+    fn lease_beyond_maximum_hold(&self, times: &HealthyTimes, clock: Clock) -> Option<Violation> {
+        let (hold, max_ms) = (self.hold, self.options.max_hold_ms?);
+        let is_beyond = |call: &&Operation| {
+            // Cluster time is only certain to pass in healthy periods. Even then it may be late by `LATE_MAX_NS`, and
+            // by as much again after a leader change.
+            let healthy_ns = times.between(hold.known_at(), call.invoked.max(hold.known_at()));
+            let age_min_ns = healthy_ns.saturating_sub(2 * LATE_MAX_NS);
+            call.granted()
+                .is_some_and(|(_, ttl_ms)| clock.lease_end_min(age_min_ns, ttl_ms) > clock.at_most(max_ms))
+        };
+        let call = self.attempt.calls.iter().copied().find(is_beyond)?;
+        let what = format!("fence {} has a lease beyond its maximum hold of {max_ms} ms", hold.fence);
+        Some(Violation::new(Check::HoldOptions, what, &[hold.known_by, call]))
+    }
 }
 
 #[cfg(test)]

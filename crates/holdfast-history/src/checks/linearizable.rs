@@ -11,7 +11,7 @@
 mod spans;
 
 use crate::history::Operation;
-use crate::holds::{Fact, Lock, Observed};
+use crate::holds::{EarliestEnd, Fact, Lock, Observed};
 use crate::lease::ms;
 use crate::verdict::{Check, Violation};
 
@@ -89,8 +89,8 @@ impl<'a> Walk<'a, '_> {
                 let what = format!("fence {} existed before any client had requested it", hold.fence);
                 return Err(violation(what, &[Some(hold.known_by), Some(fact.by)]));
             }
-            if !enters && hold.leased_until.0 > now {
-                let (until, by) = hold.leased_until;
+            if !enters && hold.leased_until.at > now {
+                let EarliestEnd { at: until, proven_by: by } = hold.leased_until;
                 let what = format!(
                     "{} saw a state after the end of fence {}, which held the lock until at least {}",
                     fact.by.process,
@@ -206,7 +206,7 @@ mod against_trying_everything {
             return true;
         }
         let hold = &lock.holds[next / 2];
-        let earliest = if next.is_multiple_of(2) { hold.asked } else { hold.sure_until.0 };
+        let earliest = if next.is_multiple_of(2) { hold.asked } else { hold.sure_until.at };
         let earliest = earliest.max(moves.last().copied().unwrap_or(0));
         moments.iter().filter(|moment| **moment >= earliest).any(|moment| {
             moves.push(*moment);
@@ -259,7 +259,7 @@ mod against_trying_everything {
             let lock = Lock::new(history.operations.iter().collect(), &Others::default(), Clock::new(0));
             let calls = history.operations.iter().flat_map(|call| [call.invoked, call.completed]);
             let mut moments: Vec<u64> =
-                calls.chain(lock.holds.iter().map(|hold| hold.sure_until.0)).collect();
+                calls.chain(lock.holds.iter().map(|hold| hold.sure_until.at)).collect();
             moments.sort_unstable();
             moments.dedup();
             let expected = is_possible(&lock, &moments, &mut Vec::new());

@@ -1,6 +1,6 @@
 //! A lock is granted only after each conflicting earlier hold has expired or was released.
 
-use crate::holds::{Hold, Lock};
+use crate::holds::{EarliestEnd, Hold, Lock};
 use crate::lease::ms;
 use crate::verdict::{Check, Violation};
 
@@ -10,8 +10,8 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
     // Earlier grants that may conflict with a later one.
     let mut earlier: Vec<&Hold<'_>> = Vec::new();
     for (hold, known_first) in lock.holds.iter().zip(known_first) {
-        earlier.retain(|earlier| earlier.sure_until.0 > known_first);
-        let there = earlier.iter().copied().filter(|earlier| earlier.sure_until.0 > hold.known_at());
+        earlier.retain(|earlier| earlier.sure_until.at > known_first);
+        let there = earlier.iter().copied().filter(|earlier| earlier.sure_until.at > hold.known_at());
         let there: Vec<&Hold<'_>> = there.collect();
         violations.extend(conflict(lock, &there, hold));
         earlier.push(hold);
@@ -31,7 +31,7 @@ fn known_first(lock: &Lock<'_>) -> Vec<u64> {
 /// Checks a grant against the holds that certainly existed at that moment.
 fn conflict(lock: &Lock<'_>, there: &[&Hold<'_>], later: &Hold<'_>) -> Option<Violation> {
     let conflicts = there.iter().filter(|other| !other.is_compatible(later));
-    if let Some(other) = conflicts.max_by_key(|other| other.sure_until.0) {
+    if let Some(other) = conflicts.max_by_key(|other| other.sure_until.at) {
         return Some(within_lease(other, later));
     }
     if let Some(other) = there.iter().find(|other| !lock.limits_agree(other, later)) {
@@ -39,9 +39,13 @@ fn conflict(lock: &Lock<'_>, there: &[&Hold<'_>], later: &Hold<'_>) -> Option<Vi
             "fence {} was granted with a different limit than fence {}, which held the lock until at least {}",
             later.fence,
             other.fence,
-            ms(other.sure_until.0)
+            ms(other.sure_until.at)
         );
-        return Some(Violation::new(Check::NoEarlyGrant, what, &[other.sure_until.1, later.known_by]));
+        return Some(Violation::new(
+            Check::NoEarlyGrant,
+            what,
+            &[other.sure_until.proven_by, later.known_by],
+        ));
     }
     too_many_permits(lock, there, later)
 }
@@ -57,13 +61,13 @@ fn too_many_permits(lock: &Lock<'_>, there: &[&Hold<'_>], later: &Hold<'_>) -> O
         later.fence,
         ms(later.known_at())
     );
-    let mut operations: Vec<_> = there.iter().map(|hold| hold.sure_until.1).collect();
+    let mut operations: Vec<_> = there.iter().map(|hold| hold.sure_until.proven_by).collect();
     operations.push(later.known_by);
     Some(Violation::new(Check::NoEarlyGrant, what, &operations))
 }
 
 fn within_lease(earlier: &Hold<'_>, later: &Hold<'_>) -> Violation {
-    let (until, by) = earlier.sure_until;
+    let EarliestEnd { at: until, proven_by: by } = earlier.sure_until;
     let what = format!(
         "fence {} was observed at {}, but fence {} held the lock until at least {}",
         later.fence,

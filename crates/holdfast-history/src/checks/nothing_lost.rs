@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::history::Operation;
-use crate::holds::{Hold, Lock, Observed, Read, share_seen};
+use crate::holds::{EarliestEnd, Hold, Lock, Observed, Read, share_seen};
 use crate::lease::ms;
 use crate::verdict::{Check, Violation};
 
@@ -20,7 +20,7 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
 }
 
 fn is_sure_throughout(hold: &Hold<'_>, by: &Operation) -> bool {
-    hold.known_at() < by.invoked && by.completed < hold.sure_until.0
+    hold.known_at() < by.invoked && by.completed < hold.sure_until.at
 }
 
 /// Finds reads that omit a hold which certainly lasted throughout them. Reports the longest such hold for each.
@@ -34,7 +34,7 @@ fn missing(lock: &Lock<'_>) -> Vec<Violation> {
     // Reads are sorted by invocation.
     for read in &lock.reads {
         while let Some((place, hold)) = by_known.next_if(|(_, hold)| hold.known_at() < read.by.invoked) {
-            known.insert((hold.sure_until.0, place));
+            known.insert((hold.sure_until.at, place));
         }
         let throughout = known.iter().rev().take_while(|(until, _)| read.by.completed < *until);
         let missing =
@@ -60,7 +60,7 @@ fn changed(lock: &Lock<'_>, read: &Read<'_>) -> Vec<Violation> {
 }
 
 fn violation(hold: &Hold<'_>, told: &Operation) -> Violation {
-    let (until, by) = hold.sure_until;
+    let EarliestEnd { at: until, proven_by: by } = hold.sure_until;
     let what = format!(
         "fence {} holds the lock from {} until at least {}, but {} was told otherwise during that time",
         hold.fence,

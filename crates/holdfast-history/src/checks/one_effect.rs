@@ -47,13 +47,17 @@ pub(super) fn check_times(lock: &Lock<'_>, clock: Clock) -> Vec<Violation> {
     let mut violations = Vec::new();
     for hold in &lock.holds {
         let Some(attempt) = lock.attempt_of(hold) else { continue };
-        let remembered = hold.sure_until.0.saturating_add(clock.memory());
+        let remembered = hold.sure_until.at.saturating_add(clock.memory());
         let later = attempt.fences.range(hold.fence + 1..).next();
         let later = later.and_then(|fence| lock.hold(*fence));
         if let Some(later) = later.filter(|later| later.known_at() < remembered) {
             let what =
                 format!("one attempt was granted twice, with fences {} and {}", hold.fence, later.fence);
-            violations.push(Violation::new(Check::OneEffect, what, &[hold.sure_until.1, later.known_by]));
+            violations.push(Violation::new(
+                Check::OneEffect,
+                what,
+                &[hold.sure_until.proven_by, later.known_by],
+            ));
         }
         for call in inconsistent_releases(attempt).filter(|call| call.completed < remembered) {
             if call.invoked > hold.known_at() {

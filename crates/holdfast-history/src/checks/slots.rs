@@ -33,16 +33,20 @@ pub(super) fn check(lock: &Lock<'_>) -> Vec<Violation> {
         for slot in slots {
             let user = users.entry(*slot).or_insert((hold, by));
             let (earlier, earlier_by) = *user;
-            if earlier.fence != fence && earlier.sure_until.0 > hold.known_at() {
+            if earlier.fence != fence && earlier.sure_until.at > hold.known_at() {
                 let what = format!(
                     "fence {fence} with slot {slot} was observed at {}, but fence {} had that slot until at least {}",
                     ms(hold.known_at()),
                     earlier.fence,
-                    ms(earlier.sure_until.0)
+                    ms(earlier.sure_until.at)
                 );
-                violations.push(Violation::new(Check::Slots, what, &[earlier_by, earlier.sure_until.1, by]));
+                violations.push(Violation::new(
+                    Check::Slots,
+                    what,
+                    &[earlier_by, earlier.sure_until.proven_by, by],
+                ));
             }
-            if hold.sure_until.0 > earlier.sure_until.0 {
+            if hold.sure_until.at > earlier.sure_until.at {
                 *user = (hold, by);
             }
         }

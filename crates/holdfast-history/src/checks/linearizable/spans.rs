@@ -47,7 +47,7 @@ impl<'a, 'b> Spans<'a, 'b> {
         let ends = lock
             .holds
             .iter()
-            .map(|hold| Span { from: (hold.sure_until.0, Some(hold.sure_until.1)), until: NEVER });
+            .map(|hold| Span { from: (hold.sure_until.at, Some(hold.sure_until.proven_by)), until: NEVER });
         let mut spans = Self { lock, grants: grants.collect(), ends: ends.collect() };
         spans.narrow_grants();
         spans.narrow_ends_by_responses();
@@ -295,7 +295,7 @@ mod against_trying_everything {
         let earliest = schedule.last().map_or(0, |(grant, _)| *grant).max(hold.asked);
         let grants = moments.iter().filter(|moment| **moment >= earliest);
         grants.chain([&u64::MAX]).any(|grant| {
-            let ends = moments.iter().filter(|moment| **moment >= hold.sure_until.0.max(*grant));
+            let ends = moments.iter().filter(|moment| **moment >= hold.sure_until.at.max(*grant));
             ends.chain([&u64::MAX]).any(|end| {
                 schedule.push((*grant, *end));
                 let found = is_possible(lock, moments, schedule);
@@ -360,7 +360,7 @@ mod against_trying_everything {
             let lock = Lock::new(history.operations.iter().collect(), &Others::default(), Clock::new(0));
             let calls = history.operations.iter().flat_map(|call| [call.invoked, call.completed]);
             let mut moments: Vec<u64> =
-                calls.chain(lock.holds.iter().map(|hold| hold.sure_until.0)).collect();
+                calls.chain(lock.holds.iter().map(|hold| hold.sure_until.at)).collect();
             moments.sort_unstable();
             moments.dedup();
             prop_assert_eq!(check(&lock).is_empty(), is_possible(&lock, &moments, &mut Vec::new()));
