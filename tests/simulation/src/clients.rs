@@ -289,7 +289,7 @@ impl Client {
                     response = future => { let _ = tell.send(response); } // The client may have given up.
                     () = awake_for(limit) => {
                         let what = format!("node {node} has not answered client {me} within {limit:?}");
-                        failures.lock().expect("one thread").push(Violation::new("nodes answer in time", what));
+                        failures.lock().expect("one thread").push(Violation::new("nodes answer in time", what).at(now()));
                     }
                 }
             });

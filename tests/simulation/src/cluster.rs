@@ -187,7 +187,10 @@ impl World {
                 executor::trace(|| format!("node {node} FAILED: {why}"));
                 if !condition.has_failed_sync() {
                     let what = format!("node {node}: {why}");
-                    failures.lock().expect("one thread").push(Violation::new("nodes stay up", what));
+                    failures
+                        .lock()
+                        .expect("one thread")
+                        .push(Violation::new("nodes stay up", what).at(executor::now()));
                 }
             };
             let limits = LogLimits { segment_bytes: tuning.segment_bytes, cache_bytes: 4_000 };

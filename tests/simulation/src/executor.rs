@@ -123,6 +123,17 @@ pub struct Trace {
     pub polls: u64,
 }
 
+impl Trace {
+    /// The lines up to and including this simulated time, in nanoseconds.
+    pub fn lines_until(&self, at: u64) -> impl Iterator<Item = &str> {
+        let time_of = |line: &str| {
+            let (ms, ns) = line.split_whitespace().next()?.split_once('.')?;
+            Some(ms.parse::<Nanos>().ok()? * MS + ns.parse::<Nanos>().ok()?)
+        };
+        self.lines.lines().take_while(move |line| time_of(line).is_none_or(|time| time <= at))
+    }
+}
+
 impl Scheduler {
     fn new(seed: u64) -> Self {
         Self {
@@ -259,6 +270,11 @@ pub(crate) fn now() -> Nanos {
 /// The time that the clock of the running node shows.
 pub(crate) fn local_now() -> Nanos {
     with(|scheduler| scheduler.clock(scheduler.running_on).local(scheduler.now))
+}
+
+/// The true time, or `None` outside a run.
+pub(crate) fn try_now() -> Option<Nanos> {
+    try_with(|scheduler| scheduler.now)
 }
 
 /// Which node is running.

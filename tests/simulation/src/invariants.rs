@@ -22,9 +22,9 @@ mod unix_time;
 
 use std::fmt;
 
-use super::executor::Nanos;
+use super::executor::{MS, Nanos};
 use super::history::CallRecord;
-use super::journal::Journal;
+use super::journal::{Entry, Journal};
 use super::key_history::KeyCalls;
 use super::run::Probe;
 use super::watchers::Watching;
@@ -36,17 +36,29 @@ pub struct Violation {
     pub invariant: &'static str,
     /// The evidence of the violation.
     pub what: String,
+    /// The simulated time at which the violation became visible, in nanoseconds, if it is known.
+    pub at: Option<u64>,
 }
 
 impl Violation {
     pub(crate) fn new(invariant: &'static str, what: impl Into<String>) -> Self {
-        Self { invariant, what: what.into() }
+        Self { invariant, what: what.into(), at: None }
+    }
+
+    pub(crate) fn at(self, at: Nanos) -> Self {
+        Self { at: Some(at), ..self }
+    }
+
+    /// A violation by one log entry.
+    fn in_entry(invariant: &'static str, entry: &Entry, what: impl fmt::Display) -> Self {
+        Self::new(invariant, format!("entry {}: {what}", entry.index)).at(entry.first_at)
     }
 }
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.invariant, self.what)
+        write!(f, "{}: {}", self.invariant, self.what)?;
+        self.at.map_or(Ok(()), |at| write!(f, " (at {} ms)", at / MS))
     }
 }
 

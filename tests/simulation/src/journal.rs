@@ -44,7 +44,8 @@ pub(crate) struct Journal {
     /// The table before the first entry.
     pub(crate) founding: LockTable,
     pub(crate) entries: BTreeMap<u64, Entry>,
-    pub(crate) divergences: Vec<Divergence>,
+    /// Each with the time at which it was noticed.
+    pub(crate) divergences: Vec<(Divergence, Option<Nanos>)>,
     /// Hashes of the whole state, at some indexes.
     digests: BTreeMap<u64, u64>,
     pub(crate) nodes: BTreeSet<NodeId>,
@@ -176,7 +177,7 @@ impl Journal {
     pub(crate) fn note(&mut self, divergence: Divergence) {
         if self.divergences.len() < DIVERGENCES_MAX {
             executor::trace(|| format!("DIVERGENCE {divergence:?}"));
-            self.divergences.push(divergence);
+            self.divergences.push((divergence, executor::try_now()));
         }
     }
 

@@ -1,12 +1,19 @@
 //! Runs the simulation with a set of seeds.
 
-use holdfast_simulation::{Plan, Profile, simulate};
+use holdfast_simulation::{Plan, Profile, Trace, simulate};
 
 #[test]
 fn the_same_seed_gives_the_same_trace_byte_for_byte() {
     let [first, second] = [simulate(&Plan::of(1, Profile::Mixed)), simulate(&Plan::of(1, Profile::Mixed))];
     assert!(first.trace.lines.len() > 1_000);
     assert_eq!(first.trace, second.trace);
+}
+
+#[test]
+fn a_trace_can_be_cut_at_the_time_of_a_violation() {
+    let lines = "     9.000000 two\nlines\n    10.000007 violation\n    10.000008 later\n";
+    let trace = Trace { lines: lines.into(), ..Trace::default() };
+    assert_eq!(trace.lines_until(10_000_007).last(), Some("    10.000007 violation"));
 }
 
 #[test]

@@ -15,7 +15,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The time limit for shrinking a failing run.
 const SHRINKING: Duration = Duration::from_secs(90);
-/// Only the last lines of a longer trace are shown.
+/// The number of trace lines that a failure report shows.
 const LINES_SHOWN: usize = 250;
 
 struct Options {
@@ -145,16 +145,8 @@ fn fail(options: &Options, seed: u64, report: &Report) {
         );
         return;
     };
-    let lines: Vec<&str> = shrunk.report.trace.lines.lines().collect();
-    let hidden = lines.len().saturating_sub(LINES_SHOWN);
-    eprintln!(
-        "the smallest failing run of {} tries, {} lines ({hidden} not shown):",
-        shrunk.tries,
-        lines.len()
-    );
-    for line in &lines[hidden..] {
-        eprintln!("  {line}");
-    }
+    eprintln!("the smallest failing run of {} tries:", shrunk.tries);
+    show_lead_up(&shrunk.report);
     for violation in &shrunk.report.violations {
         eprintln!("  VIOLATION {violation}");
     }
@@ -163,6 +155,18 @@ fn fail(options: &Options, seed: u64, report: &Report) {
     eprintln!(
         "\nfailing seed: {seed}\nreproduce with:\n  scripts/simulate --profile {profile} --seed {seed} --count 1{reduction}{bug} --trace"
     );
+}
+
+/// Shows the trace before the earliest violation whose time is known, or else the end of the trace.
+fn show_lead_up(report: &Report) {
+    let earliest = report.violations.iter().filter_map(|violation| violation.at).min();
+    let lines: Vec<&str> = report.trace.lines_until(earliest.unwrap_or(u64::MAX)).collect();
+    let earlier = lines.len().saturating_sub(LINES_SHOWN);
+    let later = report.trace.lines.lines().count() - lines.len();
+    eprintln!("  ({earlier} earlier and {later} later lines are not shown)");
+    for line in &lines[earlier..] {
+        eprintln!("  {line}");
+    }
 }
 
 /// Combines the reduction from the command line with the one that shrinking found.

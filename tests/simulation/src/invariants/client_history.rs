@@ -20,8 +20,13 @@ pub(crate) fn check(lines: &[CallRecord], doubled: &[Nanos]) -> Vec<Violation> {
         Err(error) => return vec![Violation::new("the history is well formed", error.to_string())],
     };
     let verdict = holdfast_history::check(&history);
-    let found = verdict.violations.iter();
-    found.map(|violation| Violation::new(violation.check.promise(), violation.what.clone())).collect()
+    verdict.violations.iter().map(convert).collect()
+}
+
+fn convert(found: &holdfast_history::Violation) -> Violation {
+    let times = found.operations.iter().flat_map(|operation| [operation.invoked, operation.completed]);
+    let at = times.filter(|at| *at != Nanos::MAX).max();
+    Violation { at, ..Violation::new(found.check.promise(), found.what.clone()) }
 }
 
 fn header() -> Header {

@@ -41,7 +41,7 @@ fn check_numbers(journal: &Journal) -> Option<Violation> {
     let (number, (entry, event)) =
         (1..).zip(journal.events()).find(|(number, (_, event))| event.seq != *number)?;
     let what = format!("event {number} of entry {} has the number {}", entry.index, event.seq);
-    Some(Violation::new("events are numbered without a gap", what))
+    Some(Violation::new("events are numbered without a gap", what).at(entry.first_at))
 }
 
 /// The watcher's first wrong update.

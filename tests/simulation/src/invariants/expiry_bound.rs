@@ -46,7 +46,7 @@ pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
     let mut releasing = Releasing::default();
     for entry in journal.entries.values() {
         let mut found = |what: String| {
-            violations.push(Violation::new(NAME, format!("entry {}: {what}", entry.index)));
+            violations.push(Violation::in_entry(NAME, entry, what));
         };
         for event in &entry.events {
             match event.what {

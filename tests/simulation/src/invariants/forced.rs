@@ -28,7 +28,9 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord]) -> Vec<Violation> {
         _ => false,
     };
     let lost = lines.iter().filter(is_lost);
-    model.violations.extend(lost.map(|line| Violation::new(NAME, format!("a force is lost: {line:?}"))));
+    model.violations.extend(
+        lost.map(|line| Violation::new(NAME, format!("a force is lost: {line:?}")).at(line.returned)),
+    );
     model.violations
 }
 
@@ -42,7 +44,7 @@ struct Model<'a> {
 
 impl Model<'_> {
     fn found(&mut self, entry: &Entry, what: String) {
-        self.violations.push(Violation::new(NAME, format!("entry {}: {what}", entry.index)));
+        self.violations.push(Violation::in_entry(NAME, entry, what));
     }
 
     /// No response confirms a hold that an earlier entry ended by force.

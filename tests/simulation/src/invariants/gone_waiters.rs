@@ -32,7 +32,7 @@ pub(crate) fn check(journal: &Journal, probes: &[Probe]) -> Vec<Violation> {
         let cost = longest_cost(journal, asked, lock, since, served);
         if cost > COST_MAX {
             let what = format!("lock-{lock} was given to those who have gone for {} ms", cost / MS);
-            violations.push(Violation::new(NAME, what));
+            violations.push(Violation::new(NAME, what).at(served));
         }
     }
     violations.extend(journal.events().filter_map(|(entry, event)| {
@@ -43,7 +43,7 @@ pub(crate) fn check(journal: &Journal, probes: &[Probe]) -> Vec<Violation> {
             event.key,
             cost / MS
         );
-        Some(Violation::new(NAME, what))
+        Some(Violation::new(NAME, what).at(entry.first_at))
     }));
     violations
 }

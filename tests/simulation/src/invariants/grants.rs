@@ -39,7 +39,7 @@ struct Model<'a> {
 
 impl<'a> Model<'a> {
     fn found(&mut self, entry: &Entry, what: String) {
-        self.violations.push(Violation::new(NAME, format!("entry {}: {what}", entry.index)));
+        self.violations.push(Violation::in_entry(NAME, entry, what));
     }
 
     fn take(&mut self, entry: &Entry, event: &'a Event) {

@@ -12,7 +12,7 @@ pub(crate) fn check(journal: &Journal) -> Option<Violation> {
     for entry in journal.entries.values() {
         let Some(batch) = &entry.batch else { continue };
         if let Err(difference) = model.expect(batch, &entry.outcomes, &entry.events) {
-            return Some(Violation::new(NAME, format!("entry {}: {difference}", entry.index)));
+            return Some(Violation::in_entry(NAME, entry, difference));
         }
     }
     None

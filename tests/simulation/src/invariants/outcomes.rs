@@ -49,10 +49,11 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord], doubled: &[Nanos]) 
             match line.result {
                 CallResult::Granted(fence, ..) if !applied.fences.contains(&fence) => {
                     let what = format!("fence {fence} was told to {key:?} and is not in the log: {line:?}");
-                    violations.push(Violation::new(NAME, what));
+                    violations.push(Violation::new(NAME, what).at(line.returned));
                 }
                 CallResult::Released(_) | CallResult::Releasing(_) if !is_there => {
-                    violations.push(Violation::new(NAME, format!("a release is lost: {line:?}")));
+                    violations
+                        .push(Violation::new(NAME, format!("a release is lost: {line:?}")).at(line.returned));
                 }
                 CallResult::Unknown if is_there => saw("an unknown outcome that had been applied"),
                 CallResult::Unknown => saw("an unknown outcome that had not been applied"),
@@ -62,7 +63,9 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord], doubled: &[Nanos]) 
     }
     let is_lost = |line: &&CallRecord| line.result == CallResult::LimitSet && !is_limit_set(journal, line);
     let lost = lines.iter().filter(is_lost);
-    violations.extend(lost.map(|line| Violation::new(NAME, format!("a limit is lost: {line:?}"))));
+    violations.extend(
+        lost.map(|line| Violation::new(NAME, format!("a limit is lost: {line:?}")).at(line.returned)),
+    );
     violations
 }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use holdfast_core::{Cause, Event, EventKind};
+use holdfast_core::{Cause, EventKind};
 
 use super::Violation;
 use crate::executor::{MS, Nanos};
@@ -15,17 +15,17 @@ const LASTS: &str = "a key keeps its token from its take to its release or its T
 pub(super) const SERVES_WAITERS: &str = "a waiter is granted when the hold or the key goes";
 
 pub(crate) fn check(journal: &Journal, records: &[KeyRecord]) -> Vec<Violation> {
-    let events = || journal.events().map(|(_, event)| event);
+    let events = journal.events().map(|(_, event)| event);
     let forced =
-        events().filter(|event| event.cause() == Some(Cause::Forced)).map(|event| event.owner.as_str());
+        events.filter(|event| event.cause() == Some(Cause::Forced)).map(|event| event.owner.as_str());
     let mut violations = check_tokens(records, &forced.collect());
-    violations.extend(check_grants(events()));
+    violations.extend(check_grants(journal));
     violations
 }
 
-fn check_grants<'a>(events: impl Iterator<Item = &'a Event>) -> Option<Violation> {
+fn check_grants(journal: &Journal) -> Option<Violation> {
     let (mut holders, mut highest) = (BTreeMap::<_, BTreeMap<_, bool>>::new(), 0);
-    for event in events {
+    for (entry, event) in journal.events() {
         let others = holders.entry(&event.lock).or_default();
         match &event.what {
             EventKind::Acquired { fence, metadata, .. } => {
@@ -35,7 +35,7 @@ fn check_grants<'a>(events: impl Iterator<Item = &'a Event>) -> Option<Violation
                 {
                     let what =
                         format!("{} gets fence {fence} after {highest}, beside {others:?}", event.lock);
-                    return Some(Violation::new(ONE_HOLDER, what));
+                    return Some(Violation::new(ONE_HOLDER, what).at(entry.first_at));
                 }
                 highest = fence.0;
                 others.insert(*fence, is_redis_lock);
@@ -59,7 +59,7 @@ fn check_tokens(records: &[KeyRecord], forced: &BTreeSet<&str>) -> Vec<Violation
             let is_lost = is_inside && !has_token && !forced.contains(token.as_str());
             if is_lost || has_token && record.invoked > released {
                 let what = format!("{token} holds in {held:?} and is released at {released}, but {record:?}");
-                violations.push(Violation::new(LASTS, what));
+                violations.push(Violation::new(LASTS, what).at(record.returned));
             }
         }
     }

@@ -6,7 +6,11 @@ use crate::journal::{Divergence, Journal};
 const NAME: &str = "replicas at the same index are equal";
 
 pub(crate) fn check(journal: &Journal) -> Vec<Violation> {
-    journal.divergences.iter().map(|divergence| Violation::new(NAME, show(divergence))).collect()
+    journal
+        .divergences
+        .iter()
+        .map(|(divergence, at)| Violation { at: *at, ..Violation::new(NAME, show(divergence)) })
+        .collect()
 }
 
 fn show(divergence: &Divergence) -> String {

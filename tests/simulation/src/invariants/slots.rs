@@ -18,7 +18,11 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord]) -> Vec<Violation> {
         for event in &entry.events {
             let expected = model.apply(event);
             if event.slots != expected {
-                found.push(format!("entry {}: the slots should be {expected:?} in {event:?}", entry.index));
+                found.push(Violation::in_entry(
+                    NAME,
+                    entry,
+                    format!("the slots should be {expected:?} in {event:?}"),
+                ));
             }
         }
         model.has_slots |=
@@ -29,10 +33,11 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord]) -> Vec<Violation> {
         if let CallResult::Granted(fence, _, slots) = &line.result
             && let Some(granted) = model.granted.get(fence).filter(|granted| *granted != slots)
         {
-            found.push(format!("the slots {granted:?} were granted, but the client got {line:?}"));
+            let what = format!("the slots {granted:?} were granted, but the client got {line:?}");
+            found.push(Violation::new(NAME, what).at(line.returned));
         }
     }
-    found.into_iter().map(|what| Violation::new(NAME, what)).collect()
+    found
 }
 
 #[derive(Default)]

@@ -11,11 +11,11 @@ pub(crate) fn check(records: &[KeyRecord]) -> Option<Violation> {
         _ => None,
     };
     let reads: Vec<_> = records.iter().filter_map(time_of).collect();
-    reads.iter().find_map(|(ms, invoked, _)| {
+    reads.iter().find_map(|(ms, invoked, seen_at)| {
         let (higher, _, returned) =
             reads.iter().find(|(other, _, returned)| returned < invoked && other > ms)?;
         let what = format!("{higher} is read until {returned} ns, and {ms} from {invoked} ns");
-        Some(Violation::new(NAME, what))
+        Some(Violation::new(NAME, what).at(*seen_at))
     })
 }
 
