@@ -9,6 +9,7 @@ mod gone_waiters;
 mod grants;
 mod healing;
 mod increments;
+mod minority_clocks;
 mod model;
 mod outcomes;
 mod redis_locks;
@@ -27,6 +28,7 @@ use super::history::CallRecord;
 use super::journal::{Entry, Journal};
 use super::key_history::KeyCalls;
 use super::run::Probe;
+use super::wall_clocks;
 use super::watchers::Watching;
 
 /// A violated invariant.
@@ -87,6 +89,7 @@ pub(crate) fn check_with_keys(journal: &Journal, calls: &KeyCalls, probes: &[Pro
     let mut violations = increments::check(&calls.records);
     violations.extend(redis_locks::check(journal, &calls.records));
     violations.extend(unix_time::check(&calls.records));
+    violations.extend(minority_clocks::check(journal, &wall_clocks::jumps()));
     if calls.unfinished > 0 {
         violations.push(Violation::new(
             healing::NAME,
