@@ -1,5 +1,8 @@
 //! The wall clocks of the nodes, which may be wrong and then corrected.
 
+#[cfg(test)]
+mod tests;
+
 use std::cell::RefCell;
 use std::time::Duration;
 

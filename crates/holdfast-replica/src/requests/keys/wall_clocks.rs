@@ -2,6 +2,9 @@
 //!
 //! Cluster time stops without a leader, and wall clocks can jump or drift. A node notices both by comparing with its
 //! own wall clock. That clock may be the wrong one, so the node then asks the voters.
+//!
+//! A check takes time, during which the node's wall clock may jump. The check therefore reads that clock only once, like
+//! any other voter's, and relates all readings to each other with the monotonic clock.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};
@@ -12,6 +15,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use holdfast_core::keys::Epoch;
 use holdfast_core::{ClusterTime, ClusterVersion, LockTable, Op};
+use openraft_rt::Instant;
 
 use crate::network::messages;
 use crate::propose::error::RequestError;
@@ -34,8 +38,23 @@ pub(crate) struct WallClockCheck {
     running: tokio::sync::Mutex<()>,
 }
 
-/// How far a wall clock is ahead of this node's, in milliseconds. This is a range because of network latency.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// The monotonic time since a check began.
+#[derive(Clone, Copy)]
+struct Stopwatch<I>(I);
+
+impl<I: Instant> Stopwatch<I> {
+    fn ms(self) -> i64 {
+        i64::try_from(self.0.elapsed().as_millis()).expect("a check takes less than millions of years")
+    }
+
+    /// The offset of a wall clock that showed `unix_ms` at some moment between `asked_ms` and now.
+    fn offset(self, unix_ms: i64, asked_ms: i64) -> Offset {
+        Offset { at_least: unix_ms - self.ms(), at_most: unix_ms - asked_ms }
+    }
+}
+
+/// How far a wall clock is ahead of the [`Stopwatch`], in milliseconds. This is a range because of network latency.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Offset {
     at_least: i64,
     at_most: i64,
@@ -84,11 +103,13 @@ impl<R: Runtime> Components<R> {
         if check.count.load(Ordering::Relaxed) >= count_before + 2 {
             return Ok(()); // A whole check has begun after this call.
         }
-        let offset = self.offset_of_quorum().await?;
-        let asked_ms = self.wall_clock_ms();
+        let stopwatch = Stopwatch(R::Instant::now());
+        let own = stopwatch.offset(self.wall_clock_ms(), 0);
+        let offset = self.offset_of_quorum(stopwatch, own).await?;
+        let asked_ms = stopwatch.ms();
         let now_ms = self.read_now().await?.0.cast_signed();
         let lowest = asked_ms + offset.at_least - now_ms;
-        let highest = self.wall_clock_ms() + offset.at_most - now_ms;
+        let highest = stopwatch.ms() + offset.at_most - now_ms;
         let current = self.consensus.machine.read(|state| state.table.key_epoch()).map(Epoch::target);
         let wanted = match current.map(u64::cast_signed) {
             Some(current) if current > highest + TOLERANCE_MS / 2 => highest,
@@ -103,17 +124,24 @@ impl<R: Runtime> Components<R> {
                 RequestError::NoLeader("the cluster's Unix time could not be corrected".into())
             })?;
         }
-        *check.ahead_ms.lock().expect("no holder panics") = Some(asked_ms - now_ms - unix_ms.cast_signed());
+        // This uses the reading from the start, so a jump during this check triggers another one.
+        let ahead_ms = asked_ms + own.at_least - now_ms - unix_ms.cast_signed();
+        *check.ahead_ms.lock().expect("no holder panics") = Some(ahead_ms);
         check.count.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 
     /// Asks the voters until a quorum agrees, or all have answered.
-    async fn offset_of_quorum(&self) -> Result<Offset, RequestError> {
+    async fn offset_of_quorum(
+        &self,
+        stopwatch: Stopwatch<R::Instant>,
+        own: Offset,
+    ) -> Result<Offset, RequestError> {
         let members = self.consensus.membership();
         let voters = members.voters();
         let asked = members.peers().filter(|peer| voters.contains(&peer.node));
-        let mut responses: FuturesUnordered<_> = asked.map(|peer| self.offset_of(peer)).collect();
+        let mut responses: FuturesUnordered<_> =
+            asked.map(|peer| self.offset_of(peer, stopwatch, own)).collect();
         let mut offsets = Vec::new();
         let mut agreed = None;
         while let Some(offset) = responses.next().await {
@@ -128,11 +156,16 @@ impl<R: Runtime> Components<R> {
         })
     }
 
-    async fn offset_of(&self, peer: PeerAddress) -> Option<Offset> {
+    async fn offset_of(
+        &self,
+        peer: PeerAddress,
+        stopwatch: Stopwatch<R::Instant>,
+        own: Offset,
+    ) -> Option<Offset> {
         if peer.node == self.node.id {
-            return Some(Offset::default());
+            return Some(own);
         }
-        let asked_ms = self.wall_clock_ms();
+        let asked_ms = stopwatch.ms();
         let response = self.transport.call(
             &peer,
             PeerLane::Forward,
@@ -141,7 +174,7 @@ impl<R: Runtime> Components<R> {
             RESPONSE_TIMEOUT,
         );
         let theirs_ms = messages::decode::<u64>(&response.await.ok()?)?.cast_signed();
-        Some(Offset { at_least: theirs_ms - self.wall_clock_ms(), at_most: theirs_ms - asked_ms })
+        Some(stopwatch.offset(theirs_ms, asked_ms))
     }
 
     fn wall_clock_ms(&self) -> i64 {
