@@ -30,3 +30,23 @@ jobs:
         with:
           name: logs-release-check
           path: target/stages/*.log
+
+  # CI only runs fixed seeds. These start at a seed from the clock, and a failure prints the command that reproduces it.
+  fresh-seeds:
+    name: fresh seeds (${{ matrix.profile }})
+    # The result of a release must not depend on which seeds it draws.
+    if: github.ref_type != 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        profile: [mixed, storage, network, operator, recovery, keys, upstream, partitions]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: scripts/ci/in-debian env SIMULATE_BUILD=campaign scripts/simulate --profile ${{ matrix.profile }} --minutes 20
