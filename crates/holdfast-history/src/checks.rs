@@ -24,6 +24,7 @@ mod slots;
 #[cfg(test)]
 pub(crate) mod story;
 
+use crate::conditions::HealthyTimes;
 use crate::history::History;
 use crate::holds::{View, attempts_of_several};
 use crate::lease::Clock;
@@ -60,6 +61,7 @@ pub fn check(history: &History) -> Verdict {
         counts: Counts::of(history),
         violations,
         outages: outages::find(history),
+        outages_not_checked: outages::why_not_checked(history),
         not_made: not_made(history),
     }
 }
@@ -69,7 +71,7 @@ fn not_made(history: &History) -> Vec<SkippedCheck> {
     let mut not_made = Vec::new();
     if !history.has_one_clock() {
         not_made.extend(without_one_clock(history));
-    } else if history.conditions.is_empty() {
+    } else if HealthyTimes::of(history).spans().is_empty() {
         let why = "the history marks no healthy periods";
         not_made.push(SkippedCheck { check: Check::NoLateExpiry, why: why.into() });
         let why = "the history marks no healthy periods: only waiters on the same node are compared";

@@ -23,9 +23,17 @@ pub struct Outage {
     pub until_ns: u64,
 }
 
-/// Returns the outages in order of time. A history without one clock has none, because its times cannot be compared.
-pub(crate) fn find(history: &History) -> Vec<Outage> {
+/// Why this history cannot show an outage, or `None` if it can.
+pub(crate) fn why_not_checked(history: &History) -> Option<&'static str> {
     if !history.has_one_clock() {
+        return Some("the processes do not share a clock, so healthy periods cannot be determined");
+    }
+    HealthyTimes::of(history).spans().is_empty().then_some("the history marks no healthy periods")
+}
+
+/// Returns the outages in order of time.
+pub(crate) fn find(history: &History) -> Vec<Outage> {
+    if why_not_checked(history).is_some() {
         return Vec::new();
     }
     let last_event = end_of(history);
@@ -127,6 +135,18 @@ mod tests {
         story.reads(7_000..7_500).sees(&[], &[]);
         story.renews("a", 11_000..11_500).refused("not_holder");
         assert_eq!(outages_ms(&story), [(1_000, 7_500), (11_500, 21_000)]);
+    }
+
+    #[test]
+    fn outages_are_only_checked_with_one_clock_and_a_healthy_mark() {
+        assert_eq!(failing().verdict().outages_not_checked, None);
+        let mut never_healthy = Story::default();
+        never_healthy.fault(0);
+        for story in [Story::default(), never_healthy, failing().without_one_clock()] {
+            let verdict = story.verdict();
+            assert!(verdict.outages_not_checked.is_some());
+            assert!(verdict.not_made.iter().any(|skipped| skipped.check == crate::Check::NoLateExpiry));
+        }
     }
 
     #[test]

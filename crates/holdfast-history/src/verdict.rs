@@ -154,7 +154,9 @@ pub struct Verdict {
     pub violations: Vec<Violation>,
     /// Healthy periods in which the cluster served no request. They are not violations.
     pub outages: Vec<Outage>,
-    /// What could not be checked.
+    /// Why the history cannot show an outage, or `None` if it can.
+    pub outages_not_checked: Option<&'static str>,
+    /// The guarantees that could not be checked.
     pub not_made: Vec<SkippedCheck>,
 }
 
@@ -162,6 +164,11 @@ impl Verdict {
     /// Whether there is no violation.
     pub fn is_clean(&self) -> bool {
         self.violations.is_empty()
+    }
+
+    /// Whether any client acquired a native or a Redis lock. If none did, a clean history proves nothing.
+    pub fn has_grants(&self) -> bool {
+        self.counts.grants + self.counts.takes > 0
     }
 
     /// The violations found by one check.

@@ -7,6 +7,9 @@ use serde_json::Value;
 use crate::fake::{Fake, Reply};
 use crate::processes::{Notes, agreeing, holdfast, run, stderr};
 
+const REDIS_GRANT: &str = r#"{"invoke":{"id":9,"process":"c9","at_ns":1,"node":"n1","request":{"take":{"lock":"db","attempt":"a","owner":"a","ttl_ms":500}}}}
+{"complete":{"id":9,"at_ns":2,"outcome":{"ok":"done"}}}"#;
+
 /// Histories that `holdfast chaos` wrote.
 fn history(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories").join(name)
@@ -138,6 +141,7 @@ async fn an_outage_is_reported_and_fails_the_check_only_on_request() {
     let lines = [
         r#"{"holdfast_history":1,"clock":"test"}"#,
         r#"{"healthy":{"at_ns":0}}"#,
+        REDIS_GRANT,
         r#"{"invoke":{"id":1,"process":"c1","at_ns":1000000000,"node":"n1","request":{"read":{"lock":"db"}}}}"#,
         r#"{"fault":{"at_ns":21000000000}}"#,
     ];
@@ -152,4 +156,25 @@ async fn an_outage_is_reported_and_fails_the_check_only_on_request() {
     assert_eq!(verdict["verdict"], "clean");
     assert_eq!(verdict["outages"][0]["from_ns"], 1_000_000_000);
     assert_eq!(checked(&history("healthy.jsonl"), &["--fail-on-outage"]).await.0, 0);
+}
+
+#[tokio::test]
+async fn a_history_without_a_grant_gets_a_warning_and_fails_on_request() {
+    let notes = Notes::new();
+    let (path, header) = (notes.path("history"), r#"{"holdfast_history":6,"clock":"test"}"#);
+    std::fs::write(&path, header).unwrap();
+    for (options, expected, verdict) in [(&[][..], 0, "clean: "), (&["--fail-on-outage"], 1, "UNAVAILABLE: ")]
+    {
+        let (status, stdout, _) = checked(&path, options).await;
+        assert!(status == expected && stdout.starts_with(verdict), "{status}: {stdout}");
+        assert!(stdout.contains("\nwarning: the history has no grants"), "{stdout}");
+    }
+    let verdict: Value = serde_json::from_str(&checked(&path, &["--json"]).await.1).unwrap();
+    assert!(verdict["warnings"][0].is_string(), "{verdict}");
+    assert_eq!(verdict["not_made"].as_array().unwrap().last().unwrap()["check"], "outages");
+
+    std::fs::write(&path, format!("{header}\n{REDIS_GRANT}")).unwrap();
+    let (status, stdout, _) = checked(&path, &["--fail-on-outage"]).await;
+    assert!(status == 0 && !stdout.contains("warning"), "{status}: {stdout}");
+    assert!(stdout.contains("\nnot checked: outages: "), "{stdout}");
 }

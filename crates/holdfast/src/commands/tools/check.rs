@@ -19,16 +19,20 @@ use crate::output::exit::{Failure, OTHER};
 /// The limit of printed violations for each check. Later ones mostly follow from the first.
 const SHOWN_MAX: usize = 3;
 
+const NO_GRANTS: &str = "the history has no grants, so it does not show that locking works. \
+Check that the clients could reach a cluster with a leader";
+
 const AFTER_HELP: &str = "\
 A history records client requests and responses (docs/internals/history-format.md); holdfast chaos writes one. Files from one
 run are checked as one history.
 
 An outage is a period of 5 s or more that is marked as healthy, but in which requests failed and none was served.
-Outages are always reported, and change the exit status only with --fail-on-outage.
+Outages, and a history without any grant, are always reported, but change the exit status only with --fail-on-outage.
+Without marks (holdfast chaos --marks), outages are not checked.
 
 Exit status:
   0   no guarantee was violated
-  1   a guarantee was violated, or --fail-on-outage found an outage
+  1   a guarantee was violated, or --fail-on-outage found an outage or no grant
   64  a history cannot be read; the error reports the line and the field";
 
 #[derive(Debug, Args)]
@@ -43,7 +47,7 @@ pub(crate) struct CheckArgs {
     /// Also write an HTML report of any violations to this file
     #[arg(long, env = "HOLDFAST_HTML", value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Exit with 1 if the cluster served no request for 5 s while it was marked as healthy
+    /// Exit with 1 if the cluster served no request for 5 s while it was marked as healthy, or never granted a lock
     #[arg(long, env = "HOLDFAST_FAIL_ON_OUTAGE", value_parser = FalseyValueParser::new())]
     fail_on_outage: bool,
 }
@@ -67,7 +71,7 @@ pub(crate) fn run(args: &CheckArgs) -> Result<ExitCode, Failure> {
     }
     let summary = if !verdict.is_clean() {
         Summary::Violated
-    } else if args.fail_on_outage && !verdict.outages.is_empty() {
+    } else if args.fail_on_outage && (!verdict.outages.is_empty() || !verdict.has_grants()) {
         Summary::Unavailable
     } else {
         Summary::Clean
@@ -93,8 +97,19 @@ fn read_file(path: &Path) -> Result<History, Failure> {
 }
 
 fn as_json(summary: Summary, verdict: &Verdict) -> String {
-    let Verdict { counts, violations, outages, not_made } = verdict;
-    json!({ "verdict": summary, "counts": counts, "violations": violations, "outages": outages, "not_made": not_made }).to_string()
+    let Verdict { counts, violations, outages, outages_not_checked, not_made } = verdict;
+    let mut not_made: Vec<_> = not_made.iter().map(|skipped| json!(skipped)).collect();
+    not_made.extend(outages_not_checked.map(|why| json!({ "check": "outages", "why": why })));
+    let warnings: &[&str] = if verdict.has_grants() { &[] } else { &[NO_GRANTS] };
+    json!({
+        "verdict": summary,
+        "counts": counts,
+        "violations": violations,
+        "outages": outages,
+        "not_made": not_made,
+        "warnings": warnings,
+    })
+    .to_string()
 }
 
 fn as_text(summary: Summary, verdict: &Verdict) -> String {
@@ -105,6 +120,9 @@ fn as_text(summary: Summary, verdict: &Verdict) -> String {
         (Summary::Violated, 1) => format!("VIOLATED, once: {counts}"),
         (Summary::Violated, times) => format!("VIOLATED, {times} times: {counts}"),
     };
+    if !verdict.has_grants() {
+        push(&mut text, format_args!("\nwarning: {NO_GRANTS}"));
+    }
     for check in Check::ALL {
         for violation in verdict.of(check).take(SHOWN_MAX) {
             push(&mut text, format_args!("\n\n{}", Timeline(violation).to_string().trim_end()));
@@ -126,6 +144,9 @@ fn as_text(summary: Summary, verdict: &Verdict) -> String {
     }
     for not_made in &verdict.not_made {
         push(&mut text, format_args!("\nnot checked: {}: {}", not_made.check.name(), not_made.why));
+    }
+    if let Some(why) = verdict.outages_not_checked {
+        push(&mut text, format_args!("\nnot checked: outages: {why}"));
     }
     text
 }
