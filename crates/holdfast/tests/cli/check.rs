@@ -1,8 +1,11 @@
 //! `holdfast check`, including its verdicts on recorded histories.
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
+use holdfast_history::{Code, Outcome, Request};
 use serde_json::Value;
+use test_support::reserve_port;
 
 use crate::fake::{Fake, Reply};
 use crate::processes::{Notes, agreeing, holdfast, run, stderr};
@@ -177,4 +180,40 @@ async fn a_history_without_a_grant_gets_a_warning_and_fails_on_request() {
     let (status, stdout, _) = checked(&path, &["--fail-on-outage"]).await;
     assert!(status == 0 && !stdout.contains("warning"), "{status}: {stdout}");
     assert!(stdout.contains("\nnot checked: outages: "), "{stdout}");
+}
+
+#[tokio::test]
+async fn chaos_records_failed_connections_to_both_ports_as_refused_reads_and_exits_with_69() {
+    let (notes, closed) = (Notes::new(), reserve_port(Ipv4Addr::LOCALHOST));
+    let urls = ["http", "redis"].map(|scheme| format!("{scheme}://{closed}"));
+    let mut command = holdfast(&urls[0]);
+    command
+        .args(["chaos", "--seconds", "2", "--redis-endpoints", &urls[1], "--history"])
+        .arg(notes.path("history"));
+    let output = run(command).await;
+    assert_eq!(output.status.code(), Some(69), "{output:?}");
+    let operations = holdfast_history::read(notes.read("history").unwrap().as_bytes()).unwrap().operations;
+    for url in urls {
+        assert!(stderr(&output).contains(&format!("{url} never responded")), "{output:?}");
+        assert!(operations.iter().any(|operation| *operation.node == url), "{url}");
+    }
+    for operation in operations {
+        assert!(matches!(operation.request, Request::Read { .. }), "{operation:?}");
+        assert_eq!(operation.outcome, Outcome::Refused(Code::NoLeader.into()));
+    }
+}
+
+#[tokio::test]
+async fn chaos_only_warns_about_a_dead_endpoint_if_another_one_responds() {
+    let (notes, fake) = (Notes::new(), agreeing(3_000).await);
+    let dead = format!("redis://{}", reserve_port(Ipv4Addr::LOCALHOST));
+    let mut command = holdfast(&fake.url());
+    command
+        .args(["chaos", "--seconds", "2", "--redis-endpoints", &dead, "--history"])
+        .arg(notes.path("history"));
+    let output = run(command).await;
+    assert!(
+        output.status.success() && stderr(&output).contains(&format!("{dead} never responded")),
+        "{output:?}"
+    );
 }

@@ -4,6 +4,7 @@ mod call;
 mod client;
 mod connection;
 mod marks;
+mod reachability;
 mod recorder;
 mod redis;
 mod response;
@@ -22,6 +23,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use self::client::{Client, RedisClient, Run};
+use self::reachability::Reachability;
 use self::recorder::{Recorder, clock_name};
 use crate::api::{self, ConnectionArgs};
 use crate::output;
@@ -41,7 +43,10 @@ List each node as an endpoint, not a proxy. Inject faults with your own tools, t
 With --redis-endpoints, additional clients acquire, extend and delete the same names through the Redis port.
 
 With --marks, each line of standard input is recorded in the history. Send `fault TEXT` before you inject a fault,
-`healthy TEXT` once all faults are healed and a leader is ready, and `note TEXT` for a comment.";
+`healthy TEXT` once all faults are healed and a leader is ready, and `note TEXT` for a comment.
+
+A failed connection is recorded as a refused read, so it counts towards an outage. The exit status is 69 if the clients
+never reached a node.";
 
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
@@ -90,15 +95,17 @@ pub(crate) fn run(args: &ChaosArgs) -> Result<(), Failure> {
     if !redis_endpoints.is_empty() {
         about += &format!(" --redis-clients {}", args.redis_clients);
     }
+    let only_records_marks = args.marks && args.clients == 0 && redis_endpoints.is_empty();
     let recorder = Recorder::begin(file, clock_name(), about).map_err(cannot)?;
     let recorder = Arc::new(recorder);
     let runtime = runtime::single_threaded()?;
-    let signals = runtime.block_on(run_clients(args, endpoints.into(), redis_endpoints, &recorder));
+    let reachability = runtime.block_on(run_clients(args, endpoints.into(), redis_endpoints, &recorder));
     // The thread that reads standard input may be blocked.
     runtime.shutdown_background();
-    signals?;
+    let reachability = reachability?;
     let counts = recorder.finish().map_err(cannot)?;
-    output::line(&format!("{counts}, in {path}"))
+    output::line(&format!("{counts}, in {path}"))?;
+    if only_records_marks { Ok(()) } else { reachability.report() }
 }
 
 async fn run_clients(
@@ -106,11 +113,11 @@ async fn run_clients(
     endpoints: Arc<[Endpoint]>,
     redis_endpoints: Arc<[Endpoint]>,
     recorder: &Arc<Recorder>,
-) -> Result<(), Failure> {
+) -> Result<Arc<Reachability>, Failure> {
     let signals = StopSignals::new()?;
     let end = Instant::now() + Duration::from_secs(args.seconds);
     let locks = workload::locks(&fresh_token().expose()[..8], args.locks);
-    let run = Run { endpoints, locks, recorder: recorder.clone(), end };
+    let run = Run { endpoints, locks, recorder: recorder.clone(), reachability: Arc::default(), end };
     let mut clients = JoinSet::new();
     for number in 1..=args.clients {
         clients.spawn(Client::new(number, args.seed, run.clone()).run());
@@ -132,5 +139,5 @@ async fn run_clients(
     let ended = async { while clients.join_next().await.is_some() {} };
     // Clients that are still running after that are aborted.
     let _ = tokio::time::timeout(DRAIN_TIMEOUT, ended).await;
-    Ok(())
+    Ok(run.reachability)
 }

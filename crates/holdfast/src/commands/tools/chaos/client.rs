@@ -8,14 +8,15 @@ use std::time::Duration;
 
 use holdfast_bench::holdfast::Endpoint;
 use holdfast_client::fresh_token;
-use holdfast_history::{HoldOptions, Outcome, Refusal, Success};
+use holdfast_history::{Code, HoldOptions, Outcome, Refusal, Request, Success};
 use serde_json::Value;
 use tokio::time::Instant;
 
 pub(super) use self::redis::RedisClient;
 use super::call::{Attempt, Call, Kind, Session};
 use super::connection::Connection;
-use super::recorder::Recorder;
+use super::reachability::Reachability;
+use super::recorder::{Recorder, monotonic_ns};
 use super::response::Response;
 use super::workload::{Lock, Random, Usage};
 
@@ -34,6 +35,7 @@ pub(super) struct Run {
     pub(super) endpoints: Arc<[Endpoint]>,
     pub(super) locks: Arc<[Lock]>,
     pub(super) recorder: Arc<Recorder>,
+    pub(super) reachability: Arc<Reachability>,
     pub(super) end: Instant,
 }
 
@@ -205,9 +207,14 @@ impl Client {
     /// Sends one request to a random node, and records it.
     async fn call(&mut self, call: Call<'_>) -> Option<Response> {
         let endpoint = self.random.pick(&self.run.endpoints);
-        let Some(mut connection) = self.connect(&endpoint).await else {
-            sleep(UNREACHABLE_PAUSE_MS).await;
-            return None;
+        let begun_ns = monotonic_ns();
+        let mut connection = match self.connect(&endpoint).await {
+            Ok(connection) => connection,
+            Err(why) => {
+                self.record_failed_connection(&endpoint, begun_ns, &why);
+                sleep(UNREACHABLE_PAUSE_MS).await;
+                return None;
+            }
         };
         let timeout = self.timeout(if let Call::Acquire(attempt) = call { attempt.wait_ms } else { 0 });
         let ((method, path, body), recorder) = (call.http(), &self.run.recorder);
@@ -218,13 +225,17 @@ impl Client {
         let invoked: Vec<_> = invoked.collect();
         let response = match tokio::time::timeout(timeout, connection.exchange(method, &path, body)).await {
             Ok(Ok((status, body))) => {
-                self.connections.insert(endpoint.url, connection);
+                self.connections.insert(endpoint.url.clone(), connection);
                 Ok(Response { status, body: serde_json::from_slice(&body).unwrap_or_default() })
             }
             Ok(Err(why)) => Err(why),
             // The connection is dropped, so the node sees the client disconnect.
             Err(_) => Err(format!("hung up after {} ms", timeout.as_millis())),
         };
+        match &response {
+            Ok(_) => self.run.reachability.record_response(&endpoint.url),
+            Err(why) => self.run.reachability.record_failure(&endpoint.url, why),
+        }
         for (lock, id) in invoked {
             let outcome = match &response {
                 Ok(response) => response.outcome(call, &lock, |fence| recorder.may_be_forced(fence)),
@@ -240,13 +251,23 @@ impl Client {
         response.ok()
     }
 
-    async fn connect(&mut self, endpoint: &Endpoint) -> Option<Connection> {
+    async fn connect(&mut self, endpoint: &Endpoint) -> Result<Connection, String> {
         if let Some(mut connection) = self.connections.remove(&endpoint.url)
             && connection.is_open().await
         {
-            return Some(connection);
+            return Ok(connection);
         }
         Connection::open(endpoint).await
+    }
+
+    /// Records a read that was refused with `no_leader`, which counts towards an outage and says nothing about its lock.
+    /// The intended request was never sent, and recording it with an unknown outcome would weaken the other checks.
+    fn record_failed_connection(&self, endpoint: &Endpoint, begun_ns: u64, why: &str) {
+        let Run { locks, recorder, reachability, .. } = &self.run;
+        let read = Request::Read { lock: locks[0].name.clone() };
+        let id = recorder.invoke_at(begun_ns, &self.name, &endpoint.url, read);
+        recorder.complete(id, Outcome::Refused(Code::NoLeader.into()));
+        reachability.record_failure(&endpoint.url, why);
     }
 
     /// Chooses a request timeout. One request in twelve is abandoned early.

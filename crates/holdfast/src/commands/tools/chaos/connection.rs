@@ -26,16 +26,16 @@ pub(super) struct Connection {
 pub(super) type StatusAndBody = (u16, Bytes);
 
 impl Connection {
-    /// None if the node cannot be reached.
-    pub(super) async fn open(to: &Endpoint) -> Option<Self> {
-        let stream = to.connect(CONNECT_TIMEOUT).await.ok()?;
-        let (sender, connection) = handshake(TokioIo::new(stream)).await.ok()?;
+    pub(super) async fn open(to: &Endpoint) -> Result<Self, String> {
+        let stream = to.connect(CONNECT_TIMEOUT).await.map_err(|error| error.to_string())?;
+        let (sender, connection) =
+            handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
         let mut driver = JoinSet::new();
         driver.spawn(async move {
             // The sender reports the error to a request in flight.
             let _ = connection.await;
         });
-        Some(Self { sender, endpoint: to.clone(), _driver: driver })
+        Ok(Self { sender, endpoint: to.clone(), _driver: driver })
     }
 
     /// Whether a request can be sent.

@@ -51,13 +51,18 @@ impl Recorder {
 
     /// Call this before sending the request. Returns the operation's id.
     pub(crate) fn invoke(&self, process: &Arc<str>, node: &Arc<str>, request: Request) -> u64 {
+        self.invoke_at(monotonic_ns(), process, node, request)
+    }
+
+    /// Records a request that began at an earlier time.
+    pub(crate) fn invoke_at(&self, at_ns: u64, process: &Arc<str>, node: &Arc<str>, request: Request) -> u64 {
         let mut state = self.state();
         if let Request::Force { fence, .. } = request {
             state.forced.insert(fence);
         }
         state.last_id += 1;
         let id = state.last_id;
-        let (process, node, at_ns) = (process.clone(), node.clone(), monotonic_ns());
+        let (process, node) = (process.clone(), node.clone());
         state.write(&Entry::Invoke(Invoke { id, process, at_ns, node, request }));
         id
     }
@@ -106,7 +111,7 @@ impl State {
 }
 
 /// The monotonic clock of this machine, the same for all its processes.
-fn monotonic_ns() -> u64 {
+pub(crate) fn monotonic_ns() -> u64 {
     let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
     // SAFETY: `now` is a valid place for the result.
     let result = unsafe { libc::clock_gettime(libc::CLOCK_MONOTONIC, &raw mut now) };

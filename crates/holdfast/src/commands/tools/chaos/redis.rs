@@ -113,9 +113,8 @@ pub(super) fn encode(parts: &[&str]) -> Vec<u8> {
 pub(super) struct Connection(BufReader<Box<dyn Stream>>);
 
 impl Connection {
-    /// None if the node cannot be reached.
-    pub(super) async fn open(to: &Endpoint) -> Option<Self> {
-        Some(Self(BufReader::new(to.connect(CONNECT_TIMEOUT).await.ok()?)))
+    pub(super) async fn open(to: &Endpoint) -> Result<Self, String> {
+        Ok(Self(BufReader::new(to.connect(CONNECT_TIMEOUT).await.map_err(|error| error.to_string())?)))
     }
 
     /// Sends a command and reads its reply. After an error the outcome is unknown.

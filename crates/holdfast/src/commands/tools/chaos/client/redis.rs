@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{Client, PAUSE_MAX_MS, TRIES, UNREACHABLE_PAUSE_MS, sleep};
 use crate::commands::tools::chaos::call;
+use crate::commands::tools::chaos::recorder::monotonic_ns;
 use crate::commands::tools::chaos::redis::{Attempt, Call, Connection, Form, encode};
 use crate::commands::tools::chaos::workload::Lock;
 use crate::output::exit;
@@ -87,11 +88,15 @@ impl RedisClient {
     /// Sends one command to a random node, and records it. None if nothing was sent.
     async fn call(&mut self, call: Call, attempt: &Attempt) -> Option<Outcome> {
         let endpoint = self.client.random.pick(&self.endpoints);
-        let Ok(Some(mut connection)) =
-            timeout(HANDSHAKE_TIMEOUT, self.connect(&endpoint, &attempt.name)).await
-        else {
-            sleep(UNREACHABLE_PAUSE_MS).await;
-            return None;
+        let begun_ns = monotonic_ns();
+        let connected = timeout(HANDSHAKE_TIMEOUT, self.connect(&endpoint, &attempt.name)).await;
+        let mut connection = match connected.unwrap_or_else(|_| Err("the handshake timed out".into())) {
+            Ok(connection) => connection,
+            Err(why) => {
+                self.client.record_failed_connection(&endpoint, begun_ns, &why);
+                sleep(UNREACHABLE_PAUSE_MS).await;
+                return None;
+            }
         };
         let command = call.command(self.client.random.pick(&[Form::Command, Form::Script]), attempt);
         let (patience, recorder) = (self.client.timeout(0), &self.client.run.recorder);
@@ -110,7 +115,7 @@ impl RedisClient {
     }
 
     /// Returns a connection whose locks get this owner.
-    async fn connect(&mut self, endpoint: &Endpoint, owner: &str) -> Option<Connection> {
+    async fn connect(&mut self, endpoint: &Endpoint, owner: &str) -> Result<Connection, String> {
         let mut handshake = vec![encode(&["CLIENT", "SETNAME", owner])];
         let mut connection = match self.connections.remove(&endpoint.url) {
             Some(connection) => connection,
@@ -120,14 +125,17 @@ impl RedisClient {
             }
         };
         for command in handshake {
-            let reply = connection.exchange(&command).await.ok()?;
+            let reply = connection.exchange(&command).await?;
+            if reply.starts_with(['+', '-']) {
+                self.client.run.reachability.record_response(&endpoint.url);
+            }
             if reply != "+OK" {
                 if !std::mem::replace(&mut self.has_reported_refusal, true) {
                     exit::note(&format!("{} rejected a Redis client: {reply:?}", endpoint.url));
                 }
-                return None;
+                return Err(format!("the handshake failed with {reply:?}"));
             }
         }
-        Some(connection)
+        Ok(connection)
     }
 }
