@@ -23,7 +23,7 @@ struct Args {
     #[arg(long, default_value_t = 0)]
     from: u64,
     /// The number of inputs.
-    #[arg(long, default_value_t = 600)]
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..))]
     inputs: u64,
     /// Then measure renewals beside the worst ones, on three processes of the program in `HOLDFAST_BIN`.
     #[arg(long)]

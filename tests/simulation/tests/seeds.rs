@@ -52,6 +52,14 @@ fn the_upstream_profile_covers_a_take_over_and_a_hand_back() {
     assert_eq!(report.violations, []);
 }
 
+#[test]
+fn a_campaign_without_any_seed_does_not_pass() {
+    for flag in ["--count", "--minutes", "--jobs"] {
+        let output = std::process::Command::new(env!("CARGO_BIN_EXE_simulate")).args([flag, "0"]).output();
+        assert_eq!(output.unwrap().status.code(), Some(64), "{flag}");
+    }
+}
+
 fn no_violation_in(profile: Profile) {
     let (from, count) = (number("HOLDFAST_SEED", 1), number("HOLDFAST_SEEDS", 4));
     for seed in from..from + count {

@@ -1,4 +1,4 @@
-//! `holdfast check`, including its verdicts on recorded histories.
+//! The verdicts of `holdfast check`, and the load generators `chaos` and `bench` against broken services.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -216,4 +216,17 @@ async fn chaos_only_warns_about_a_dead_endpoint_if_another_one_responds() {
         output.status.success() && stderr(&output).contains(&format!("{dead} never responded")),
         "{output:?}"
     );
+}
+
+#[tokio::test]
+async fn bench_exits_with_69_if_its_requests_hang() {
+    let fake = Fake::start(|seen| {
+        if seen.path.ends_with("/acquire") { Reply::Hang } else { Reply::Body(404, String::new()) }
+    })
+    .await;
+    let mut command = holdfast(&fake.url());
+    command.args("bench single --seconds 1 --warm-up-seconds 0 --repetitions 1".split(' '));
+    let output = run(command).await;
+    assert_eq!(output.status.code(), Some(69), "{output:?}");
+    assert!(stderr(&output).contains("no `single` operation completed"), "{output:?}");
 }

@@ -42,6 +42,10 @@ fn main() -> ExitCode {
     let begun = Instant::now();
     println!("starting at seed {}, profile {}, {} at a time", options.first, options.profile, options.jobs);
     let tally = run_seeds(&options, begun);
+    if tally.totals.runs == 0 && tally.failed.is_none() {
+        eprintln!("simulate: no seed was run. Pass values above 0 for --count, --minutes and --jobs");
+        return ExitCode::from(64);
+    }
     show_tally(&tally, begun.elapsed());
     if let Some((seed, report)) = tally.failed {
         fail(&options, seed, &report);

@@ -67,7 +67,15 @@ async fn repeat(args: &BenchArgs, target: &Arc<Holdfast>, workload: Workload) ->
     for repetition in 1..=args.repetitions {
         let title = format!("{workload} {repetition}/{}", args.repetitions);
         let run = measure(target, plan, &args.pids, |progress| report_progress(&title, progress)).await;
-        runs.push(run.map_err(|error| Failure::new(UNREACHABLE, error.to_string()))?);
+        let run = run.map_err(|error| Failure::new(UNREACHABLE, error.to_string()))?;
+        runs.push(run);
+    }
+    if runs.iter().all(|run| run.operations == 0) {
+        let advice = "Check the cluster with `holdfast cluster status`, or increase --seconds";
+        return Err(Failure::new(
+            UNREACHABLE,
+            format!("no `{workload}` operation completed during the measurement. {advice}"),
+        ));
     }
     let report = Report { target: "holdfast".into(), plan, runs };
     if let Failures { by_kind, first: Some(first) } = report.failures() {
