@@ -27,7 +27,7 @@ use crate::propose::error::{CallFailure, RequestError};
 use crate::propose::queue::{Mode, ProposalResult, Proposals};
 use crate::raft::consensus::Consensus;
 use crate::raft::leadership::Leader;
-use crate::requests::keys::numbers::KeyCalls;
+use crate::requests::keys::transaction_numbers::KeyCalls;
 use crate::requests::keys::wall_clocks::WallClockCheck;
 use crate::requests::read_ahead::ReadAhead;
 use crate::requests::read_index::{ReadOrigin, Reads};

@@ -3,7 +3,7 @@
 pub(crate) mod call;
 mod clock;
 mod key_queues;
-pub(crate) mod numbers;
 mod transact;
+pub(crate) mod transaction_numbers;
 pub(crate) mod upstream;
 pub(crate) mod wall_clocks;
