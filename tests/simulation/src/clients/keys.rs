@@ -152,7 +152,7 @@ fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
             KeyResult::Count(count)
         }
         KeyAction::ReadTime => KeyResult::UnixMs(draft.now_unix_ms()),
-        KeyAction::CheckTime if draft.version() < ClusterVersion::FOURTH => KeyResult::Done(true),
+        KeyAction::CheckTime if draft.version() < ClusterVersion::QUORUM_TIME => KeyResult::Done(true),
         KeyAction::CheckTime => {
             KeyResult::Done(draft.now_unix_ms().abs_diff(wall_clocks::correct_ms()) <= TIME_ERROR_MAX_MS)
         }
@@ -166,7 +166,7 @@ fn run(draft: &mut Draft, action: &KeyAction) -> KeyResult {
 }
 
 fn expiry(draft: &mut Draft, ttl_ms: u64, deadline: Deadline) -> Expiry {
-    let has_deadlines = draft.version() >= ClusterVersion::FOURTH;
+    let has_deadlines = draft.version() >= ClusterVersion::ABSOLUTE_EXPIRY;
     let unix_ms = match deadline {
         Deadline::ByClusterTime if has_deadlines => draft.now_unix_ms() + ttl_ms,
         // All clocks may have been set ahead since the client chose this deadline.

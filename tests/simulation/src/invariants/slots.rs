@@ -26,7 +26,7 @@ pub(crate) fn check(journal: &Journal, lines: &[CallRecord]) -> Vec<Violation> {
             }
         }
         model.has_slots |=
-            entry.ops.iter().any(|op| matches!(op, Op::RaiseVersion { to } if *to >= ClusterVersion::THIRD));
+            entry.ops.iter().any(|op| matches!(op, Op::RaiseVersion { to } if *to >= ClusterVersion::SLOTS));
     }
     // The response to a session renewal includes no slots.
     for line in lines.iter().filter(|line| line.action != Action::RenewSession) {
@@ -117,7 +117,7 @@ mod tests {
     #[test]
     fn a_hold_from_before_the_upgrade_occupies_a_slot() {
         for (slots, is_valid) in [(&[1][..], true), (&[0], false), (&[], false)] {
-            let raise = (Op::RaiseVersion { to: ClusterVersion::THIRD }, Ok(CommandOutput::Done));
+            let raise = (Op::RaiseVersion { to: ClusterVersion::SLOTS }, Ok(CommandOutput::Done));
             let journal = journal(vec![
                 (0, vec![raise], vec![in_slots(&[], acquired(1, 1, false))]),
                 (1, vec![], vec![in_slots(slots, acquired(2, 2, false))]),

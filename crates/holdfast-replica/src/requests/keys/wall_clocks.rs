@@ -86,7 +86,7 @@ pub(crate) async fn follow<R: Runtime>(components: Weak<Components<R>>) {
 impl<R: Runtime> Components<R> {
     /// Whether the Unix time and this node's wall clock have moved apart since its last check.
     pub(super) fn doubts_epoch(&self, table: &LockTable, now: ClusterTime) -> bool {
-        if table.version() < ClusterVersion::FOURTH {
+        if table.version() < ClusterVersion::QUORUM_TIME {
             return false;
         }
         let checked_ms = *self.wall_clock_check.ahead_ms.lock().expect("no holder panics");
