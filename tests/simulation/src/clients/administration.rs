@@ -1,13 +1,14 @@
-//! Administrative commands that the lock models do not cover. They run alongside the key space clients.
+//! Administrative commands that the lock models do not cover. Most run only alongside the key space clients.
 
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use holdfast_core::command::{Command, CountRefusals, ForceEndSession, SetPrefixes};
+use holdfast_core::command::{ClearRun, Command, CountRefusals, ForceEndSession, SetPrefixes};
 use holdfast_core::{Fence, LockTable, Ownership, Prefix, Prefixes, RefusalReport};
 use holdfast_replica::requests::Consistency;
 
 use super::{CALL_TIMEOUT, Call, Client, pause_ms};
+use crate::coverage::saw;
 use crate::executor::{below, one_in};
 use crate::history::{client_label, name};
 
@@ -21,6 +22,13 @@ impl Client {
                 self.propose(move || CountRefusals { report: report.clone() }).await;
             }
             _ => self.end_first_session().await,
+        }
+    }
+
+    /// Clears the completed run with this fence, if the lock still has it. The reference model checks the outcome.
+    pub(super) async fn clear_run(&self, lock: u64, fence: Fence) {
+        if self.propose(move || ClearRun { lock: name(lock), fence }).await {
+            saw("a completed run was cleared");
         }
     }
 

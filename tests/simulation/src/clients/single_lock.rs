@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use holdfast_core::{HolderSummary, HolderView, Limit, Rejection, command};
+use holdfast_core::{Fence, HolderSummary, HolderView, Limit, Rejection, command};
 use holdfast_replica::requests::{Consistency, WaitOutcome};
 
 use super::{AttemptSpec, CALL_TIMEOUT, Client, any_lock, pause_ms, result_of, result_of_acquire};
@@ -31,7 +31,15 @@ impl Client {
         }
         match (self.acquire(spec).await, lock_kind) {
             (CallResult::Granted(..), LockKind::Election) => self.lead(spec, until).await,
-            (CallResult::Granted(..), _) => self.hold(spec, until).await,
+            (CallResult::Granted(fence, ..), _) => {
+                self.hold(spec, until).await;
+                if spec.options.period_ms().is_some() && one_in(4) {
+                    self.clear_run(lock, Fence(fence)).await;
+                }
+            }
+            (CallResult::Refused(Rejection::AlreadyDone { fence, .. }), _) if one_in(2) => {
+                self.clear_run(lock, fence).await
+            }
             (result, _) => {
                 self.learn(lock, &result);
                 pause_ms(10 + below(100)).await;
