@@ -85,6 +85,16 @@ is_quiet() {
   [[ -z $firing ]] || { ! grep -vxE "$ignored" <<<"$firing" && ! grep -xE "${EXPECTED_ALERTS#|}" <<<"$firing"; }
 }
 
+# Fails if a node has found a replica mismatch. The logs also cover the processes that were killed.
+expect_equal_replicas() {
+  local node found
+  for node in $(nodes); do
+    if found=$(grep -a -m 1 -E 'the replicas differ|^holdfast_replica_mismatches_total [1-9]' <(node_log "$node"; ask "$node" /metrics)); then
+      fail "node $node reports a replica mismatch: $found"
+    fi
+  done
+}
+
 is_judged() { [[ $COMPOSE == no ]] && grep -qE 'expect_(unhealthy|alert)' "tests/chaos/scenarios/$1"; }
 
 # Starts Prometheus with the shipped alert rules, with their durations shortened from minutes to seconds.

@@ -315,11 +315,12 @@ impl World {
         if !self.running.remove(&node) {
             return false;
         }
-        // All node processes end in this function, so the assertion covers every profile.
+        // All node processes end in this function, so the assertions cover every profile.
         assert!(
             self.has_rolled_back || !self.has_diverged(node),
             "node {node} reports divergence without a rollback"
         );
+        self.check_comparisons(node);
         executor::trace(|| format!("node {node} {}", if power { "loses power" } else { "is killed" }));
         self.stopping.lock().expect("one thread").remove(&node);
         if self.note_leader(node) && power {
@@ -378,6 +379,16 @@ impl World {
     pub(super) fn has_diverged(&self, node: NodeId) -> bool {
         let checks = self.replica(node).map(|replica| replica.status().checks).unwrap_or_default();
         checks.iter().any(|check| check.kind == CheckKind::Diverged && check.failure.is_some())
+    }
+
+    /// A node may only report that the replicas differ if they do.
+    fn check_comparisons(&self, node: NodeId) {
+        let Some(comparison) = self.replica(node).map(|replica| replica.status().comparison) else { return };
+        if !comparison.ages.is_empty() {
+            saw("a node compared its lock table with a peer's");
+        }
+        let may_differ = self.has_rolled_back || !self.journal.lock().divergences.is_empty();
+        assert!(may_differ || comparison.mismatches == 0, "node {node} reports that equal replicas differ");
     }
 
     pub(super) fn is_stopping(&self, node: NodeId) -> bool {
