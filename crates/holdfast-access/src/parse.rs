@@ -29,8 +29,8 @@ const HASHES: &str = "key hashes as `holdfast access key` prints them: sha256: a
 pub fn parse(text: &str) -> Result<Policy, TextError> {
     let source = Source::new(text);
     if text.len() > TEXT_LEN_MAX {
-        let problem = format!("is too long; at most {TEXT_LEN_MAX} bytes (64 KiB) are allowed");
-        return Err(TextError { line: source.line(TEXT_LEN_MAX), field: "the text".into(), problem });
+        let problem = format!("the policy is too long; at most {TEXT_LEN_MAX} bytes (64 KiB) are allowed");
+        return Err(TextError { line: source.line(TEXT_LEN_MAX), field: String::new(), problem });
     }
     // Check this first, comments included, so that a key never leaks into an error, log entry or backup.
     if let Some(offset) = find_key(text) {
@@ -188,15 +188,26 @@ mod tests {
             ("[a]\n[a]", 2, "a", "duplicate"),
             ("[a]\nhold = [jobs]", 2, "hold", "TOML"),
             ("[a]\nhold =\u{a0}['x']", 2, "hold", "a no-break space (U+00A0)"),
-            ("[a]\nhold = [\n\u{a0} 'x',\n]", 3, "the text", "a no-break space (U+00A0)"),
-            ("[a]\n\u{200b}hold = ['x']", 2, "the text", "an invisible character (U+200B)"),
+            ("[a]\nhold = [\n\u{a0} 'x',\n]", 3, "", "a no-break space (U+00A0)"),
+            ("[a]\n\u{200b}hold = ['x']", 2, "", "an invisible character (U+200B)"),
             ("[a]\nhold = [\u{201c}x\u{201d}]", 2, "hold", "a typographic quote (U+201C)"),
-            (&"#".repeat(TEXT_LEN_MAX + 1), 1, "the text", "65536"),
+            (&"#".repeat(TEXT_LEN_MAX + 1), 1, "", "65536"),
         ];
         for (text, line, field, allowed) in cases {
             let error = parse(text).unwrap_err();
             assert_eq!((error.line, error.field.as_str()), (line, field), "{error}");
             assert!(error.problem.contains(allowed), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_syntax_error_reads_as_a_sentence_with_or_without_a_field() {
+        for (text, start) in [
+            ("= 1", "line 1: the policy is not valid TOML: "),
+            ("hold = [", "line 1: hold: the policy is not valid TOML: "),
+        ] {
+            let error = parse(text).unwrap_err().to_string();
+            assert!(error.starts_with(start), "{error}");
         }
     }
 

@@ -121,7 +121,7 @@ impl fmt::Display for FieldKind {
             Self::Object(which) => write!(f, "must be a JSON object of {which}"),
             Self::Count { min, max } => write!(f, "must be a whole number between {min} and {max}"),
             Self::Json(which) => write!(f, "must be {which}"),
-            Self::Word(words) => write!(f, "must be one of the strings {}", words.join(", ")),
+            Self::Word(words) => write!(f, "must be `{}`", words.join("` or `")),
             Self::Texts(which) => write!(f, "must be a list of {which}"),
             Self::Objects(which, _) => write!(f, "must be a list of {which}"),
             Self::Nested(which, _) => write!(f, "must be a JSON object of {which}"),
@@ -191,7 +191,13 @@ fn find_invalid_field(pairs: &[(String, Value)], fields: &[Field]) -> Option<Inv
             continue; // As if it were left out.
         }
         if !field.kind.fits(value) {
-            let what = format!("{}, got {}", field.kind, shown(field.kind, value));
+            let what = match (field.kind, value) {
+                (FieldKind::Word(_), Value::String(_)) => field.kind.to_string(),
+                (FieldKind::Texts(_), Value::Array(_)) => {
+                    format!("{}, but an item is not a string", field.kind)
+                }
+                _ => format!("{}, got {}", field.kind, shown(field.kind, value)),
+            };
             return Some(InvalidArgument::new(field.name, what));
         }
         if let FieldKind::Objects(_, fields) = field.kind {
@@ -377,6 +383,14 @@ mod tests {
         assert!(acquire_error("{\"owner\":5}").starts_with("`owner` must be a string of 1 to 256 bytes"));
         assert!(acquire_error("{\"metadata\":[]}").starts_with("`metadata` must be a JSON object"));
         assert!(acquire_error("{\"wait_ms\":\"5s\"}").starts_with("`wait_ms` must be a whole number"));
+    }
+
+    #[test]
+    fn an_error_does_not_blame_a_type_that_is_correct() {
+        assert_eq!(acquire_error(r#"{"mode":"read"}"#), "`mode` must be `exclusive` or `shared`");
+        assert_eq!(acquire_error(r#"{"mode":1}"#), "`mode` must be `exclusive` or `shared`, got 1");
+        let error = read_body::<crate::many::RenewManyRequest>(br#"{"names":["a",1]}"#).unwrap_err();
+        assert!(error.what.ends_with("an item is not a string"), "{error}");
     }
 
     #[test]

@@ -11,11 +11,11 @@ const SHOWN_MAX: usize = 80;
 
 /// An error in an access policy. It never includes an API key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: {field}: {problem}")]
+#[error("line {line}: {field}{}{problem}", if field.is_empty() { "" } else { ": " })]
 pub struct TextError {
     /// Counted from 1.
     pub line: usize,
-    /// The path of the field, such as `billing.most.holds`.
+    /// The path of the field, such as `billing.most.holds`. It is empty if the error is not about one field.
     pub field: String,
     /// What is wrong, and what is allowed.
     pub problem: String,
@@ -65,8 +65,8 @@ impl<'a> Source<'a> {
         let hint = content.chars().find_map(pasted_character).unwrap_or_default();
         TextError {
             line,
-            field: word.unwrap_or("the text").into(),
-            problem: format!("is not valid TOML: {}{hint}", error.message()),
+            field: word.unwrap_or_default().into(),
+            problem: format!("the policy is not valid TOML: {}{hint}", error.message()),
         }
     }
 }

@@ -159,7 +159,7 @@ async fn invalid_fields_of_many_locks_are_refused_with_their_limits() {
         (json!([{"name": "a"}, {"name": ""}]), ["`locks[1].name`", "1 to 512 bytes"]),
         (json!([{"name": long}]), ["`locks[0].name`", "at most 512 bytes"]),
         (json!([{"name": "a"}, {"name": "b"}, {"name": "a"}]), ["`locks[2]`", "duplicate"]),
-        (json!([{"name": "a", "mode": "both"}]), ["`locks[0].mode`", "exclusive, shared"]),
+        (json!([{"name": "a", "mode": "both"}]), ["`locks[0].mode`", "`exclusive` or `shared`"]),
         (json!([{"name": "a", "limit": 0}]), ["`locks[0].limit`", "between 1 and 1000000"]),
         (json!([{"name": "a", "limit": 3, "permits": 4}]), ["`locks[0].permits`", "between 1 and 3"]),
         (json!([{"name": "a", "metadata": {}}]), ["`locks[0].metadata`", "not a field"]),

@@ -49,7 +49,7 @@ async fn semaphore_holders_must_name_the_same_limit() {
 async fn invalid_modes_and_permits_are_refused_with_their_limits() {
     let service = Service::start().await;
     for (body, words) in [
-        (json!({"mode": "both"}), ["`mode`", "exclusive, shared"]),
+        (json!({"mode": "both"}), ["`mode`", "`exclusive` or `shared`"]),
         (json!({"limit": 0}), ["`limit`", "between 1 and 1000000"]),
         (json!({"limit": 1_000_001}), ["`limit`", "between 1 and 1000000"]),
         (json!({"limit": "3"}), ["`limit`", "whole number"]),
