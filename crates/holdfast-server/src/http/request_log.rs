@@ -111,10 +111,10 @@ fn waited(steps: &[Step]) -> Duration {
     steps.iter().filter(|step| step.kind.waits_for().is_some()).map(|step| step.took).sum()
 }
 
-/// Names the longest wait.
+/// Names the longest wait, unless `waited_ms` is 0. Reading a body counts as a wait even if it has already arrived.
 fn waited_for(steps: &[Step]) -> Option<&'static str> {
     let waits = steps.iter().filter_map(|step| Some((step.took, step.kind.waits_for()?)));
-    waits.max_by_key(|(took, _)| *took).map(|(_, what)| what)
+    waits.max_by_key(|(took, _)| *took).map(|(_, what)| what).filter(|_| ms(waited(steps)) > 0)
 }
 
 /// Names the longest step that is not a wait.
@@ -149,6 +149,12 @@ mod tests {
         assert!(!log.is_slow(Duration::from_millis(60_900) - waited(&steps)));
         assert!(log.is_slow(Duration::from_secs(1)));
         assert!(!RequestLog::new(Duration::ZERO).is_slow(Duration::from_secs(60)));
+    }
+
+    #[test]
+    fn a_request_that_did_not_wait_reports_no_cause_for_waiting() {
+        let body = Step { took: Duration::from_micros(40), ..step(StepKind::Body, 0) };
+        assert_eq!(waited_for(&[body, step(StepKind::Propose, 5_000)]), None);
     }
 
     #[test]
