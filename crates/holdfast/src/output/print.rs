@@ -465,19 +465,26 @@ pub(crate) fn pairs(pairs: &[(&str, String)]) -> String {
     table(&there.map(|(key, value)| vec![(*key).to_owned(), value.clone()]).collect::<Vec<_>>())
 }
 
-/// Columns as wide as their widest cell, two spaces apart; the last one is not filled up.
+/// Aligns the columns two spaces apart, without trailing spaces. No cell is truncated.
 pub(crate) fn table(rows: &[Vec<String>]) -> String {
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
-    let width = |at: usize| {
-        rows.iter().filter_map(|row| row.get(at)).map(|cell| cell.chars().count()).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..columns).map(width).collect();
+    let widths: Vec<usize> = (0..columns).map(|at| column_width(rows, at)).collect();
     let line = |row: &Vec<String>| {
         let cells: Vec<String> =
             row.iter().zip(&widths).map(|(cell, width)| format!("{cell:<width$}")).collect();
         cells.join("  ").trim_end().to_owned()
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// The width of a column's widest cell. An unusually long cell is ignored, so that it shifts only its own row.
+fn column_width(rows: &[Vec<String>], at: usize) -> usize {
+    const ALWAYS_ALIGNED_MAX: usize = 80;
+    let mut widths: Vec<_> =
+        rows.iter().filter_map(|row| row.get(at)).map(|cell| cell.chars().count()).collect();
+    widths.sort_unstable();
+    let median = widths[(widths.len() - 1) / 2];
+    widths.into_iter().rfind(|width| *width <= ALWAYS_ALIGNED_MAX.max(2 * median)).unwrap_or(median)
 }
 
 #[cfg(test)]
@@ -488,6 +495,15 @@ mod tests {
     fn columns_line_up_and_lines_have_no_spaces_at_their_end() {
         let rows = [row(["NAME", "OWNER"]), row(["größe", "a"]), row(["b", ""])];
         assert_eq!(table(&rows), "NAME   OWNER\ngröße  a\nb");
+    }
+
+    #[test]
+    fn one_long_name_does_not_pad_the_other_rows() {
+        let long = "x".repeat(512);
+        let rows = [row(["NAME", "OWNER"]), row([&long, "a"]), row(["db", "b"])];
+        assert_eq!(table(&rows), format!("NAME  OWNER\n{long}  a\ndb    b"));
+        let all_long = [row(["NAME", "-"]), row([&long, "a"]), row([&long[..400], "b"])];
+        assert!(table(&all_long).lines().all(|line| line.len() == 515));
     }
 
     #[test]
