@@ -20,6 +20,9 @@ use utoipa_axum::router::UtoipaMethodRouter;
 use super::console;
 use crate::http::{ApiError, App, Parameters, Route, RouteLayer, Schemes};
 
+/// Where other services have their health checks.
+const HEALTH_PATHS: [&str; 7] = ["health", "healthz", "healthcheck", "live", "ping", "ready", "readyz"];
+
 /// One method of one path.
 pub(super) struct Entry {
     pub(super) method: &'static str,
@@ -100,7 +103,9 @@ pub(super) fn build(app: &Arc<App>, table: Vec<Entry>) -> Router {
     for entry in table {
         by_path.entry(entry.path.clone()).or_default().push(entry);
     }
-    let mut router = Router::new().fallback(unknown_path).layer(RouteLayer::new(app, Route::fallback(None)));
+    let served: Arc<[String]> = by_path.keys().cloned().collect();
+    let fallback = |uri: Uri| async move { unknown_path(uri.path(), &served) };
+    let mut router = Router::new().fallback(fallback).layer(RouteLayer::new(app, Route::fallback(None)));
     for (path, entries) in by_path {
         let methods = method_router(app, entries);
         // Also route paths with an empty parameter, so that the error can identify that parameter.
@@ -124,7 +129,7 @@ pub(super) fn with_console(app: &Arc<App>, mut router: Router) -> Router {
     let root = any(|head: Parts| async move {
         match console::redirect(&head) {
             Some(redirect) => redirect,
-            None => unknown_path(head.uri).await.into_response(),
+            None => unknown_path("/", &[]).into_response(),
         }
     });
     router.route("/", root.layer(RouteLayer::new(app, Route::fallback(None))))
@@ -169,13 +174,30 @@ fn other_methods(methods: impl Iterator<Item = &'static str>) -> MethodRouter {
     })
 }
 
-async fn unknown_path(uri: Uri) -> ApiError {
-    let has_name =
-        ["/v1/locks/", "/v1/elections/", "/v1/terraform/"].iter().any(|it| uri.path().starts_with(it));
-    // Keep the opening words: the command line matches them.
-    let detail = match has_name {
-        true => "There is nothing at this path. If the lock name contains a slash, percent-encode it as %2F.",
-        false => "There is nothing at this path. GET /openapi.json lists the available routes.",
+/// Rejects `path`, with advice based on the paths that this port serves.
+fn unknown_path(path: &str, served: &[String]) -> ApiError {
+    let parent =
+        ["/v1/locks/", "/v1/elections/", "/v1/terraform/"].into_iter().find(|it| path.starts_with(it));
+    let advice = match parent {
+        Some(parent) => format!(
+            "{}If the lock name contains a slash, percent-encode it as %2F.",
+            actions_under(parent, served)
+        ),
+        None if HEALTH_PATHS.contains(&path.trim_start_matches("/v1").trim_matches('/')) => {
+            "For a health check, use GET /readyz. GET /livez only checks that the process is running.".into()
+        }
+        None => "GET /openapi.json lists the available routes.".into(),
     };
-    ApiError::new(ErrorCode::NotFound, detail)
+    // Keep the opening words: the command line matches them.
+    ApiError::new(ErrorCode::NotFound, format!("There is nothing at this path. {advice}"))
+}
+
+/// A sentence that lists what can follow a name, or an empty string if nothing can.
+fn actions_under(parent: &str, served: &[String]) -> String {
+    let start = format!("{parent}{{name}}/");
+    let actions: Vec<_> = served.iter().filter_map(|path| path.strip_prefix(&start)).collect();
+    match actions.is_empty() {
+        true => String::new(),
+        false => format!("The actions under {start} are: {}. ", actions.join(", ")),
+    }
 }

@@ -65,6 +65,22 @@ async fn an_unencoded_slash_gets_a_hint_to_percent_encode() {
 }
 
 #[tokio::test]
+async fn a_guessed_path_gets_the_paths_that_exist() {
+    let service = Service::start().await;
+    for (method, path, advice) in [
+        ("POST", "/v1/locks/a/unlock", ", release, renew"),
+        ("POST", "/v1/elections/a/vote", "campaign, "),
+        ("GET", "/health", "/readyz"),
+        ("GET", "/v1/healthz/", "/readyz"),
+        ("GET", "/other", "/openapi.json"),
+    ] {
+        let reply = service.call(method, path, None).await;
+        assert!(reply.detail("not_found").contains(advice), "{path}");
+    }
+    service.stop().await;
+}
+
+#[tokio::test]
 async fn names_with_a_common_prefix_do_not_block_each_other() {
     let service = Service::start().await;
     let names = ["a", "a/", "a/1", "a1", "ab", "a/b/c"];
