@@ -21,6 +21,16 @@ const MATCHED: &[(&str, &str, &str)] = &[
     ("the command line", "crates/holdfast-server/src/routes/router.rs", "\"There is nothing at this path"),
     ("the command line", "crates/holdfast-replica/src/runtime/directory_refusal.rs", "has diverged"),
     ("the command line", "crates/holdfast-replica/src/raft/leadership.rs", "cannot reach the leader"),
+    ("the command line", "crates/holdfast-replica/src/propose/error.rs", "\"no leader is available: "),
+    ("the command line", "crates/holdfast-server/src/routes.rs", "still opening"),
+    ("the command line", "crates/holdfast-client/src/http/classify.rs", "from a proxy\""),
+    ("the command line", "crates/holdfast-client/src/http/classify.rs", "\"no response within"),
+    ("the command line", "crates/holdfast-client/src/http/classify.rs", "\"cannot resolve"),
+    ("the command line", "crates/holdfast-client/src/http/diagnose.rs", "\"cannot connect: "),
+    ("the command line", "crates/holdfast-client/src/http/diagnose.rs", "\"the response is not HTTP"),
+    ("the command line", "crates/holdfast-client/src/http/diagnose.rs", "\"the connection was closed"),
+    ("the command line", "crates/holdfast-client/src/calls/attempt.rs", "\"the node is not ready"),
+    ("the command line", "crates/holdfast-service/src/checks/authorize.rs", "caught up with a leader"),
     ("rolling-restart", "crates/holdfast-server/src/routes/health.rs", "\"[+] "),
     ("rolling-restart", "crates/holdfast-server/src/routes/health.rs", "\"[-] "),
     ("rolling-restart", "crates/holdfast-server/src/routes/health.rs", "\"[!] {}: "),
@@ -39,7 +49,7 @@ const MATCHED: &[(&str, &str, &str)] = &[
 fn code(path: &str) -> String {
     let text = files::text(Path::new(path));
     let lines = text.lines().take_while(|line| *line != "mod tests {").map(str::trim_start);
-    let code = lines.filter(|line| !["//", "--", "#"].iter().any(|comment| line.starts_with(comment)));
+    let code = lines.filter(|line| !["//", "--", "# "].iter().any(|comment| line.starts_with(comment)));
     code.collect::<Vec<_>>().join("\n").replace("\\\n", "")
 }
 
