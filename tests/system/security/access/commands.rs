@@ -125,9 +125,12 @@ async fn without_tls_a_policy_must_keep_its_author_admin() {
 
 #[test]
 fn an_invalid_policy_is_explained_without_a_cluster() {
-    for (content, cause) in
-        [(r"[a]\nhold = 1", "text: line 2: a.hold"), (r"\377\376[\0", "UTF-16"), (r"\n# \351", "line 2")]
-    {
+    for (content, cause) in [
+        (r"[a]\nhold = 1", "text: line 2: a.hold"),
+        (r"\377\376[\0", "UTF-16"),
+        (r"\n# \351", "line 2"),
+        (r" \n", "is empty"),
+    ] {
         let (stdout, stderr) = shell(
             &format!("printf '{content}' > text; holdfast access try a admin --file text || echo $?"),
             &[],

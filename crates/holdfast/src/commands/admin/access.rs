@@ -270,7 +270,7 @@ fn read(path: &Path) -> Result<(String, Policy), Failure> {
         return Err(wrong("is saved as UTF-16. Save it as UTF-8".into()));
     }
     // A failed step of a pipeline must not take all permissions away.
-    if bytes.is_empty() {
+    if bytes.trim_ascii().is_empty() {
         return Err(wrong("is empty. To allow nothing, write a policy that has only [anybody]".into()));
     }
     if bytes.len() > TEXT_LEN_MAX {
