@@ -1,4 +1,4 @@
-//! All disks are rolled back to a snapshot, and the runbook in docs/operate/backup.md raises the fence counter.
+//! All disks are rolled back to a snapshot, and the runbook in docs/operate/disk-rollbacks.md raises the fence counter.
 
 use std::fs;
 
