@@ -3,8 +3,13 @@
 //! If this does not compile, a copy of a type has taken over one of its paths. "Released API types" in
 //! `docs/design/compatibility.md` says how such a type grows.
 
-use holdfast_client::api::{self, latest};
-use holdfast_client::{Acquire, CallError, Client, Consistency, Page, Refusal, Search};
+use std::time::Duration;
+
+use holdfast_client::api::{self, latest, upstream};
+use holdfast_client::{
+    Acquire, CallError, Client, Consistency, Election, Guard, Hold, HoldOptions, Page, Refusal, RunError,
+    Search, Watch,
+};
 
 macro_rules! one_type_under_both_paths {
     ($($name:ident),*) => {$(
@@ -60,5 +65,33 @@ async fn writes_added_until_0_4(
     let _: api::RedisSwitched = client.take_over_redis(take_over).await?.value;
     let _: api::RedisSwitched = client.hand_back_redis(hand_back).await?.value;
     let _: api::RedisStatus = client.forget_redis_traffic().await?.value;
+    Ok(())
+}
+
+#[expect(dead_code, reason = "it only has to compile")]
+async fn calls_added_until_0_7(
+    client: &Client,
+    member: &api::Member,
+    take_over: &upstream::TakeOverRequest,
+    hand_back: &upstream::HandBackRequest,
+) -> Result<(), CallError> {
+    let _: upstream::RedisSwitched = client.take_over_redis_with(take_over).await?.value;
+    let _: upstream::RedisSwitched = client.hand_back_redis_with(hand_back).await?.value;
+    let _: latest::LockList = client.read("/v1/locks", &[("prefix", None)], Consistency::Stale).await?.value;
+    let _: Result<String, String> = client.member_metrics(member, Duration::ZERO).await;
+    let _: Option<bytes::Bytes> = client.backup().await?.chunk().await;
+    let _: Watch = client.watch_lock("a", Some(1));
+    Ok(())
+}
+
+#[expect(dead_code, reason = "it only has to compile")]
+async fn guards_added_until_0_7(client: &Client, guard: Guard) -> Result<(), RunError> {
+    let lock = client.lock("a").any_limit().strict().hold_options(HoldOptions::default()).on_wait(drop);
+    let job = |hold: Hold| async move { Ok(hold.slots_of("a").to_vec()) };
+    let _: Result<Vec<u32>, ()> = lock.run(job).await?;
+    let _: Option<Result<Vec<u32>, ()>> = lock.run_until(async {}, job).await?;
+    let _: &[u32] = guard.slots_of("a");
+    let _: Guard = guard.release_on_drop();
+    let _: Election = client.election("e").retry_for(Duration::ZERO).on_wait(drop);
     Ok(())
 }
