@@ -27,6 +27,7 @@ pub mod backup {
     pub use crate::start::restore::{
         RestoreError, RestoreOptions, Restored, RestoredHolds, restore, restore_onto,
     };
+    pub use crate::start::verify_backup::{BackupContents, verify};
     pub use crate::storage::backup::file::{NewFile, check_file};
     pub use crate::storage::backup::format::{BACKUP_FORMAT, BackupHeader, BadBackup, Summary};
     pub use crate::storage::backup::stream::Stream;

@@ -13,6 +13,7 @@ pub(crate) mod recover;
 pub(crate) mod registration;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod restore;
+pub(crate) mod verify_backup;
 pub(crate) mod wiring;
 
 pub use known_peers::KnownPeers;

@@ -9,7 +9,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::parse::parse;
-use crate::commands::admin::{access, certs, cluster, prefixes, redis, whoami};
+use crate::commands::admin::{access, backup, certs, cluster, prefixes, redis, whoami};
 use crate::commands::locks::{election, force, hold, inspect, list, many, owners, session, watch};
 use crate::commands::node::{dev, healthcheck, recover, restore, serve};
 use crate::commands::tools::{bench, chaos, check, config_reference, generated};
@@ -113,6 +113,9 @@ pub(crate) enum Command {
     /// Create, renew and revoke certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
+    /// Check a backup file and show what it contains, without a cluster
+    #[command(after_help = STATUSES_HELP)]
+    VerifyBackup(backup::verify::VerifyBackupArgs),
     /// Create the data directory for a node of a new cluster from a backup
     #[command(after_help = STATUSES_HELP)]
     Restore(restore::RestoreArgs),
@@ -187,6 +190,7 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::Whoami(args) => whoami::run(&args).map(done),
         Command::Cluster(command) => cluster::run(command).map(done),
         Command::Certs(command) => certs::run(command).map(done),
+        Command::VerifyBackup(args) => backup::verify::run(&args).map(done),
         Command::Restore(args) => restore::restore(args).map(done),
         Command::Recover(args) => recover::recover(&args).map(done),
         Command::Top(args) => top::run(args),

@@ -207,6 +207,34 @@ async fn two_restores_of_one_backup_never_share_a_fence() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_verified_and_counted_without_a_cluster() {
+    let cluster = Cluster::start(1).await;
+    let (client, job) = (cluster.retrying_client(0), Attempt::at("job").once_ms(LONG_MS));
+    for attempt in [&Attempt::at("a").ttl_ms(LONG_MS), &Attempt::at("b").ttl_ms(LONG_MS), &job] {
+        client.acquire(attempt).await.ok();
+    }
+    client
+        .post("/v1/locks/job/release", &json!({"token": job.token, "done": true}), Duration::ZERO)
+        .await
+        .ok();
+    let file = cluster.directory().join("backup");
+    let written = json_output(&back_up(cluster.client(1).url(), &file));
+    cluster.kill_all();
+
+    let verified = json_output(&run(&["verify-backup", file.to_str().unwrap(), "--json"]));
+    assert!(
+        written.as_object().unwrap().iter().all(|(field, value)| verified[field] == *value),
+        "{verified}"
+    );
+    assert_eq!(["locks_held", "completed_runs", "sessions"].map(|count| verified[count].clone()), [2, 1, 0]);
+    let piped = Command::new(holdfast())
+        .args(["verify-backup", "-", "--json"])
+        .stdin(fs::File::open(&file).unwrap())
+        .output();
+    assert_eq!(json_output(&piped.unwrap())["bytes"], written["bytes"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_invalid_backup_is_refused_before_any_write() {
     let cluster = Cluster::start(1).await;
     cluster.retrying_client(0).acquire(&Attempt::at("db").ttl_ms(LONG_MS)).await.ok();
@@ -225,6 +253,8 @@ async fn an_invalid_backup_is_refused_before_any_write() {
         (whole[..whole.len() - 1].to_vec(), "so it is truncated"),
         (newer, "backup format 2"),
         (b"something else altogether".to_vec(), "not a Holdfast backup"),
+        (Vec::new(), "not a Holdfast backup"),
+        ([&whole[..], b"x"].concat(), "after its trailer"),
     ];
     let restore = |file: &Path, more: &[&str]| {
         let (file, directory) = (file.to_str().unwrap(), directory.to_str().unwrap());
@@ -235,6 +265,9 @@ async fn an_invalid_backup_is_refused_before_any_write() {
         let output = restore(&bad, &[]);
         assert!(error_of(&output).contains(why), "{why}: {}", error_of(&output));
         assert!(output.status.code() == Some(1) && !directory.exists());
+        let output = run(&["verify-backup", bad.to_str().unwrap(), "--json"]);
+        assert!(error_of(&output).contains(why), "{why}: {}", error_of(&output));
+        assert!(output.status.code() == Some(1) && output.stdout.is_empty());
     }
     let output = restore(&file, &["--initial-cluster", "2=127.0.0.1:1"]);
     assert!(output.status.code() == Some(64) && !directory.exists(), "{}", error_of(&output));

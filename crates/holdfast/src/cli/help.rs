@@ -13,7 +13,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
     ("Inspect locks", &["list", "get", "why", "history", "watch", "top", "attempt", "check-fence"]),
     ("Manage other clients' locks", &["force-release", "force-release-all", "force-leave", "limit"]),
-    ("Run nodes", &["dev", "serve", "healthcheck", "restore", "recover"]),
+    ("Run nodes", &["dev", "serve", "healthcheck", "verify-backup", "restore", "recover"]),
     ("Manage a cluster", &["cluster", "access", "whoami", "prefixes", "redis", "certs"]),
     ("Tools", &["bench", "chaos", "check", "completions", "man", "version"]),
 ];
@@ -49,6 +49,7 @@ const EXAMPLES: &[&str] = &[
     "dev --nodes 1",
     "serve --node-id 1 --data-dir /var/lib/holdfast",
     "serve --config /etc/holdfast/holdfast.toml",
+    "verify-backup locks.hfbackup",
     "restore locks.hfbackup --config /etc/holdfast/holdfast.toml",
     "restore locks.hfbackup --node-id 1 --data-dir /var/lib/holdfast --initial-cluster 1=n1:7201,2=n2:7201,3=n3:7201",
     "recover --config /etc/holdfast/holdfast.toml",

@@ -2,7 +2,7 @@
 
 pub(crate) mod access;
 mod add_member;
-mod backup;
+pub(crate) mod backup;
 pub(crate) mod certs;
 pub(crate) mod cluster;
 pub(crate) mod prefixes;

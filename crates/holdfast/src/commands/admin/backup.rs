@@ -1,8 +1,9 @@
 //! `holdfast cluster backup`.
 
 mod destination;
+pub(crate) mod verify;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use holdfast_client::Client;
@@ -20,7 +21,8 @@ const TRIES: usize = 3;
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupArgs {
-    /// The output file, or - for standard output. An existing file is replaced once the backup is complete
+    /// The output file, or - for standard output. An existing file is replaced once the backup is complete. To check
+    /// an existing backup instead, use `holdfast verify-backup`
     file: PathBuf,
     #[command(flatten)]
     output: OutputArgs,
@@ -48,7 +50,7 @@ pub(crate) fn backup(args: &BackupArgs) -> Result<(), Failure> {
         download(&client, destination).await?.map_err(|error| not_written(args, &error))
     })?;
     let text = match args.output.json {
-        true => summary_json(args, &summary).to_string(),
+        true => summary_json(&args.file, &summary).to_string(),
         false => summary_text(args, &summary),
     };
     if is_stdout { output::line_on_stderr(&text) } else { output::line(&text) }
@@ -84,9 +86,9 @@ fn cut_short(args: &BackupArgs, error: &BadBackup) -> Failure {
     ))
 }
 
-fn summary_json(args: &BackupArgs, Summary { header, bytes }: &Summary) -> serde_json::Value {
+fn summary_json(file: &Path, Summary { header, bytes }: &Summary) -> serde_json::Value {
     json!({
-        "file": args.file.to_string_lossy(),
+        "file": file.to_string_lossy(),
         "bytes": bytes,
         "cluster_id": header.cluster.to_string(),
         "node_id": header.node,
