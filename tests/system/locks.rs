@@ -1,6 +1,7 @@
 //! Locks, sessions, elections and events, as clients see them.
 
 mod bad_input;
+mod completed_runs;
 mod disconnected_waiters;
 mod elections;
 mod fences;

@@ -36,6 +36,7 @@ pub use crate::response::{
     Lock, LockList, LockState, Member, MemberUrl, Mode, PlainCaller, ReadyCheck, ReadyWarning, Released,
     ReleasedLock, ReleasedMany, Upgrade, VersionRange, Waiter,
 };
+pub use crate::runs::{ClearRunRequest, ClearRunsRequest, CompletedRun, RunCleared, RunList, RunsCleared};
 pub use crate::session::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary,
     SessionTokenRequest, parse_session_id,

@@ -21,6 +21,7 @@ mod problem;
 mod redis;
 mod request;
 mod response;
+mod runs;
 mod session;
 mod token;
 pub mod upstream;

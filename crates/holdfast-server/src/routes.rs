@@ -16,6 +16,7 @@ mod params;
 mod prefixes;
 mod report_params;
 mod router;
+mod runs;
 mod schema_rules;
 mod sessions;
 mod terraform;
@@ -89,6 +90,10 @@ fn table() -> Vec<Entry> {
         Entry::new(Operation::ForceLeave, routes!(force::force_leave), &[WRITE, &[NotHolder]]),
         Entry::new(Operation::ForceReleaseAll, routes!(owners::force_release_all), &[WRITE]),
         Entry::new(Operation::ForceEndSession, routes!(owners::force_end_session), &[WRITE, &[SessionNotFound, ChangeInProgress]]),
+
+        Entry::new(Operation::ListRuns, routes!(runs::list_runs), &[READ]),
+        Entry::new(Operation::ClearRun, routes!(runs::clear_run), &[WRITE, &[NotHolder]]),
+        Entry::new(Operation::ClearRuns, routes!(runs::clear_runs), &[WRITE]),
 
         Entry::new(Operation::LockState, routes!(terraform::lock_terraform), &[WRITE, LEASE, &[TokenConflict, LimitConflict, WrongCluster]])
             .with_custom_method("LOCK", any(terraform::lock_terraform)).with_basic_authentication(),

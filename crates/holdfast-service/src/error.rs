@@ -162,7 +162,8 @@ fn advice(code: ErrorCode) -> &'static str {
         ErrorCode::ChangeInProgress => "Nothing was changed; try again when that change has finished.",
         ErrorCode::QueueFull | ErrorCode::NoSpace => "Nothing was changed; try again later.",
         ErrorCode::UpgradePending => {
-            "Nothing was changed. A member still runs an older version: GET /v1/cluster shows which one."
+            "Nothing was changed. A member still runs an older version, or holds the cluster version back: \
+             GET /v1/cluster shows which one."
         }
         ErrorCode::NoLeader => "Nothing was changed; it is safe to retry.",
         ErrorCode::UnknownOutcome => "The request may have been applied. Retry it with the same token.",

@@ -18,6 +18,7 @@ pub enum Operation {
     GetLock, CheckFence, ExplainLock, GetLockDetails, GetHistory, ListLocks, GetActivity, Watch,
     GetOverview, ListHolds,
     SetLimit, ForceRelease, ForceLeave, ForceReleaseAll, ForceEndSession,
+    ListRuns, ClearRun, ClearRuns,
     LockState, UnlockState,
     GetCluster, Join, RemoveMember, Transfer, BackUp,
     WhoAmI, GetAccess, ApplyAccess,
@@ -55,7 +56,8 @@ impl Operation {
                 (Requires::Read, Reads)
             }
             ListLocks | GetActivity | Watch | GetSession | ListSessions => (Requires::Read, Reads),
-            GetOverview | ListHolds => (Requires::Read, Reads),
+            GetOverview | ListHolds | ListRuns => (Requires::Read, Reads),
+            ClearRun | ClearRuns => (Requires::Operate, Writes),
             SetLimit | ForceRelease | ForceLeave | ForceReleaseAll | ForceEndSession => {
                 (Requires::Operate, Writes)
             }

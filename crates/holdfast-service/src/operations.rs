@@ -17,6 +17,7 @@ mod owners;
 mod prefixes;
 mod redis_overview;
 mod responses;
+mod runs;
 mod sessions;
 mod terraform;
 mod vitals;

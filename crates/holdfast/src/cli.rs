@@ -10,7 +10,7 @@ use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::parse::parse;
 use crate::commands::admin::{access, backup, certs, cluster, prefixes, redis, whoami};
-use crate::commands::locks::{election, force, hold, inspect, list, many, owners, session, watch};
+use crate::commands::locks::{election, force, hold, inspect, list, many, owners, runs, session, watch};
 use crate::commands::node::{dev, healthcheck, recover, restore, serve};
 use crate::commands::tools::{bench, chaos, check, config_reference, generated};
 use crate::commands::{run, top};
@@ -92,6 +92,12 @@ pub(crate) enum Command {
     /// Remove all waiters of an owner from a queue
     #[command(after_help = STATUSES_HELP)]
     ForceLeave(force::ForceLeaveArgs),
+    /// List the completed runs of --once jobs, and count them by prefix and owner
+    #[command(after_help = STATUSES_HELP)]
+    Runs(runs::RunsArgs),
+    /// Clear completed runs of --once jobs, so that the jobs can run again
+    #[command(after_help = STATUSES_HELP)]
+    ClearRun(runs::ClearRunArgs),
     /// Manage sessions, which let many locks share one lease
     #[command(subcommand)]
     Session(session::SessionCommand),
@@ -178,6 +184,8 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::ForceRelease(args) => force::force_release(args).map(done),
         Command::ForceReleaseAll(args) => owners::force_release_all(&args).map(done),
         Command::ForceLeave(args) => force::force_leave(args).map(done),
+        Command::Runs(args) => runs::list(&args).map(done),
+        Command::ClearRun(args) => runs::clear(&args).map(done),
         Command::History(args) => inspect::history(args).map(done),
         Command::Why(args) => inspect::why(args).map(done),
         Command::Get(args) => inspect::get(args, matches.subcommand_matches("get")).map(done),

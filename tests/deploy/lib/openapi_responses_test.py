@@ -46,7 +46,7 @@ def check_views(name: str) -> None:
     for path, item in DOCUMENT["paths"].items():
         if "{name}" in path and "get" in item:
             call(path, name)
-    for path in ["/v1/locks", "/v1/overview", "/v1/activity", "/v1/sessions", "/v1/redis/overview"]:
+    for path in ["/v1/locks", "/v1/overview", "/v1/activity", "/v1/sessions", "/v1/runs", "/v1/redis/overview"]:
         call(path)
     for holder in call("/v1/locks/{name}", name)["holders"]:
         call("/v1/holds", owner=holder["owner"])

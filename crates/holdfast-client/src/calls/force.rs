@@ -1,8 +1,9 @@
-//! Operator requests: forced releases and limit changes.
+//! Operator requests: forced releases, clearing completed runs, and limit changes.
 
 use holdfast_api::{
-    ForceEndSessionRequest, ForceLeaveRequest, ForceLeft, ForceReleaseAllRequest, ForceReleaseRequest,
-    ForceReleased, LimitSet, OwnerReleased, SessionEnded, SetLimitRequest,
+    ClearRunRequest, ClearRunsRequest, ForceEndSessionRequest, ForceLeaveRequest, ForceLeft,
+    ForceReleaseAllRequest, ForceReleaseRequest, ForceReleased, LimitSet, OwnerReleased, RunCleared,
+    RunsCleared, SessionEnded, SetLimitRequest,
 };
 
 use crate::client::Client;
@@ -53,6 +54,23 @@ impl Client {
     ) -> Result<Answer<SessionEnded>, CallError> {
         let body = ForceEndSessionRequest { reason: reason.into(), by: by.map(Into::into) };
         self.slow_call(Request::post(session_path(id, "/force-end"), &body)).await
+    }
+
+    /// Clears the completed `once` run with this fence, or fails with `not_holder`.
+    pub async fn clear_run(
+        &self,
+        name: &str,
+        fence: u64,
+        by: Option<&str>,
+        reason: &str,
+    ) -> Result<Answer<RunCleared>, CallError> {
+        let body = ClearRunRequest { fence, reason: reason.into(), by: by.map(Into::into) };
+        self.slow_call(Request::post(lock_path(&lock_name(name)?, "/clear-run"), &body)).await
+    }
+
+    /// Clears up to 1,000 completed runs. While the response has a `next`, call it again with that value as `after`.
+    pub async fn clear_runs(&self, request: &ClearRunsRequest) -> Result<Answer<RunsCleared>, CallError> {
+        self.slow_call(Request::post("/v1/runs/clear", request)).await
     }
 
     /// Changes a lock's number of permits. `no_limit` means that no client holds or waits for any.

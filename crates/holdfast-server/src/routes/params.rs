@@ -54,6 +54,19 @@ pub(super) struct AfterLock {
 
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
+pub(super) struct RunRange {
+    /// Only locks whose names start with this, at most 512 bytes.
+    #[serde(default, deserialize_with = "name_or_empty")]
+    #[param(max_length = 512, pattern = r"^[^\x00-\x1F\x7F]*$")]
+    pub(super) prefix: String,
+    /// Only locks after this name, at most 512 bytes: `next` of the previous page.
+    #[serde(default, deserialize_with = "name_or_empty")]
+    #[param(max_length = 512, pattern = r"^[^\x00-\x1F\x7F]*$")]
+    pub(super) after: String,
+}
+
+#[derive(Deserialize, IntoParams)]
+#[into_params(parameter_in = Query)]
 pub(super) struct ForeignLocks {
     /// `foreign_locks` has only names that start with this, at most 512 bytes.
     #[serde(default, deserialize_with = "name_or_empty")]

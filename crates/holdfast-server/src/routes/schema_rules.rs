@@ -26,6 +26,9 @@ pub(super) fn complete(api: &mut Value) {
         names["uniqueItems"] = true.into();
         names["items"] = lock_name();
     }
+    // `max_fence` is required, so this rule always applies.
+    let constraint = json!({"anyOf": [given("prefix"), given("owner")]});
+    add_rules(&mut schemas["ClearRunsRequest"], [Rule { field: "max_fence", constraint }]);
     schemas["AcquireManyRequest"]["properties"]["locks"]["uniqueItems"] = true.into();
     schemas["TakeOverRequest"]["properties"]["patterns"]["items"] =
         json!({"type": "string", "minLength": 1, "maxLength": 256});

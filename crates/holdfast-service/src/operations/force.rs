@@ -99,7 +99,7 @@ impl Service {
 }
 
 /// Replaces the usual detail of `not_holder`, which speaks of a token.
-fn with_operator_detail(failure: CallFailure, detail: String) -> ServiceError {
+pub(super) fn with_operator_detail(failure: CallFailure, detail: String) -> ServiceError {
     match failure {
         CallFailure::Rejected(Rejection::NotHolder | Rejection::NoSuchWaiter) => {
             ServiceError::new(ErrorCode::NotHolder, detail)

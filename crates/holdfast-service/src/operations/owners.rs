@@ -218,8 +218,10 @@ struct AttemptFilter<'a> {
     limit: usize,
 }
 
-/// Returns `None` if the hold, wait or session has already ended.
-async fn unless_over<T>(call: impl Future<Output = Result<T, CallFailure>>) -> ServiceResult<Option<T>> {
+/// Returns `None` if the hold, wait, session or completed run has already ended.
+pub(super) async fn unless_over<T>(
+    call: impl Future<Output = Result<T, CallFailure>>,
+) -> ServiceResult<Option<T>> {
     match call.await {
         Ok(reply) => Ok(Some(reply)),
         Err(CallFailure::Rejected(

@@ -8,5 +8,6 @@ pub(crate) mod list;
 pub(crate) mod many;
 pub(crate) mod options;
 pub(crate) mod owners;
+pub(crate) mod runs;
 pub(crate) mod session;
 pub(crate) mod watch;

@@ -65,3 +65,26 @@ async fn ending_an_owners_holds_or_a_session_needs_permission_for_each_lock_and_
         .audited(json!({"caller": "team", "session": id, "reason": "hung", "released": 2, "answer": "ok"}))
         .await;
 }
+
+#[tokio::test]
+async fn clearing_runs_needs_permission_for_the_whole_prefix_and_is_audited() {
+    let secured = start().await;
+    let (host, team) = (secured.key("host"), secured.key("team"));
+    let mut fence = Value::Null;
+    for lock in ["a%2F1", "a%2F2"] {
+        let once = json!({"once": {"period_ms": LONG_MS}});
+        let grant = host.post(&format!("/v1/locks/{lock}/acquire"), once).await.ok();
+        host.post(&format!("/v1/locks/{lock}/release"), json!({"token": grant["token"], "done": true}))
+            .await
+            .ok();
+        fence = grant["fence"].clone();
+    }
+    team.get("/v1/runs").await.is(403, json!({}));
+    team.post("/v1/locks/a%2F2/clear-run", json!({"fence": fence, "reason": "rerun"})).await.ok();
+    secured.audited(json!({"caller": "team", "lock": "a/2", "fence": fence, "reason": "rerun"})).await;
+    for (prefix, status) in [(None, 403), (Some("a"), 403), (Some("b/"), 403), (Some("a/"), 200)] {
+        let body = json!({"prefix": prefix, "owner": "anonymous", "max_fence": fence, "reason": "leak"});
+        team.post("/v1/runs/clear", body).await.is(status, json!({}));
+    }
+    secured.audited(json!({"caller": "team", "prefix": "a/", "cleared": 1, "reason": "leak"})).await;
+}

@@ -64,13 +64,16 @@ pub(super) struct InterventionArgs {
 
 impl InterventionArgs {
     pub(super) fn by(&self) -> String {
-        self.by.clone().unwrap_or_else(|| {
-            let user = std::env::var("USER").ok().filter(|user| !user.is_empty());
-            match (user, holdfast_os::host_name()) {
-                (Some(user), Some(host)) => format!("{user}@{host}"),
-                (one, other) => one.or(other).unwrap_or_else(|| "unknown".into()),
-            }
-        })
+        self.by.clone().unwrap_or_else(default_operator)
+    }
+}
+
+/// `USER@HOST`, or whichever part is known.
+pub(super) fn default_operator() -> String {
+    let user = std::env::var("USER").ok().filter(|user| !user.is_empty());
+    match (user, holdfast_os::host_name()) {
+        (Some(user), Some(host)) => format!("{user}@{host}"),
+        (one, other) => one.or(other).unwrap_or_else(|| "unknown".into()),
     }
 }
 
