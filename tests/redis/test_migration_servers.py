@@ -30,7 +30,7 @@ def test_a_deadline_is_read_exactly_wherever_redis_7_0_stalls(keep):
     old.start(DEBIAN_REDIS)
     deadline = 2**42
     old.address.ask("SET", "lock:job", "token", "PXAT", deadline)
-    script = STALL + (SCRIPTS / "look.lua").read_text() + (SCRIPTS / "read.lua").read_text()
+    script = STALL + (SCRIPTS / "read_key.lua").read_text() + (SCRIPTS / "read.lua").read_text()
     for stalled_call in range(1, 10):
         ((_, ttl_ms, unix_ms, *_),) = old.address.ask("EVAL", script, 1, "lock:job", 100, 100, 100, stalled_call)
         assert unix_ms + ttl_ms == deadline, f"call {stalled_call}"

@@ -8,6 +8,7 @@ mod deadlines;
 mod failures;
 mod fences;
 mod isolation;
+mod keys_and_native_locks;
 mod limits;
 mod oracle;
 mod permissions;
@@ -17,7 +18,6 @@ mod scripts;
 mod sentinel;
 mod shutdown;
 mod transactions;
-mod twins;
 mod upstream;
 
 use holdfast_tests::{Cluster, Node, PATIENCE, RedisConnection, RedisReply, Setup, eventually};

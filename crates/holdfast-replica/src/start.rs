@@ -3,7 +3,7 @@
 #[cfg(test)]
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod compatibility_tests;
-pub(crate) mod founding;
+pub(crate) mod initial_data_dir;
 pub(crate) mod known_peers;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod node;

@@ -7,9 +7,9 @@
 mod client_command;
 mod clients;
 mod dispatch;
-mod figures;
 mod handshake;
 mod info;
+mod info_statistics;
 mod loading;
 mod multi;
 mod port;

@@ -3,17 +3,17 @@
 mod access;
 mod backups;
 mod locks;
-mod out;
 mod redis;
+mod writer;
 
 use prometheus_client::registry::Registry;
 
 pub(crate) use self::access::{AccessMetrics, CALLER_SERIES_MAX, IssuerStatus, Refusals};
 pub(crate) use self::backups::BackupMetrics;
 pub(crate) use self::locks::{AcquireCounter, LockMetrics, LockScrape};
-pub use self::out::MetricWriter;
 pub use self::redis::RedisMetrics;
 pub(crate) use self::redis::RedisScrape;
+pub use self::writer::MetricWriter;
 
 /// The values of one scrape.
 #[derive(Debug)]

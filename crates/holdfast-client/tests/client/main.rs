@@ -9,7 +9,7 @@ mod cancellation;
 mod certificate_cases;
 mod certificates;
 mod conformance;
-mod crowd;
+mod descriptor_limit;
 mod dns;
 mod elections;
 mod environment;

@@ -12,7 +12,7 @@ use openraft_rt_tokio::TokioRuntime;
 use sha2::{Digest as _, Sha256};
 
 use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
-use crate::start::founding::{InitialConfig, init_data_dir};
+use crate::start::initial_data_dir::{InitialConfig, init_data_dir};
 use crate::storage::backup::format::{self, BackupHeader, BadBackup};
 use crate::storage::disk::{DataDirError, DirectoryDisk};
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use holdfast_redis::{Reply, errors, glob_matches, parse_integer};
 use holdfast_service::redis::MASTER_NAMES;
 
-use super::figures;
+use super::info_statistics;
 use super::state::{ConnectionState, Use, text, word};
 
 /// The settings that clients ask for.
@@ -136,12 +136,12 @@ impl ConnectionState<'_> {
             ("Clients", clients),
             ("Memory", memory),
             ("Persistence", "loading:0 async_loading:0 aof_enabled:0".into()),
-            ("Stats", figures::totals(metrics, self.port.clients.received())),
+            ("Stats", info_statistics::totals(metrics, self.port.clients.received())),
             ("Replication", format!("role:{role} connected_slaves:0")),
-            ("Commandstats", figures::commands(metrics)),
-            ("Errorstats", figures::errors(metrics)),
+            ("Commandstats", info_statistics::commands(metrics)),
+            ("Errorstats", info_statistics::errors(metrics)),
             ("Cluster", "cluster_enabled:0".into()),
-            ("Keyspace", figures::databases(&usage)),
+            ("Keyspace", info_statistics::databases(&usage)),
         ]
     }
 }

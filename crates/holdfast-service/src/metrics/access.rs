@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::MetricWriter;
+use super::writer::MetricWriter;
 
 /// The maximum number of per-caller series in one metric.
 pub(crate) const CALLER_SERIES_MAX: usize = 1_000;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::MetricWriter;
+use super::writer::MetricWriter;
 use crate::backups::BackupStats;
 
 #[derive(Debug)]

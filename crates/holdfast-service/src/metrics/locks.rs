@@ -11,7 +11,7 @@ use holdfast_replica::runtime::histogram::{Histogram, Scale};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::{Labels, MetricWriter};
+use super::writer::{Labels, MetricWriter};
 
 /// Bucket bounds for the remaining lease, in thousandths of the TTL.
 const MARGINS: [u64; 10] = [10, 50, 100, 200, 300, 400, 500, 600, 700, 800];

@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 
-use super::out::MetricWriter;
+use super::writer::MetricWriter;
 
 /// The error prefixes that have their own series. Scripts can return any prefix, so the rest count as `other`.
 const ERRORS: [&str; 10] =

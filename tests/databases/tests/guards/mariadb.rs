@@ -5,8 +5,8 @@ use std::process::{Child, ChildStdin, Stdio};
 
 use private_databases::PrivateMariadb;
 
-use crate::promises;
 use crate::store::{Connection, Refusal, Store, TABLES, Value};
+use crate::transaction_guard;
 
 /// The isolation settings to test. With snapshot isolation, the default in later versions, locking a row that has changed
 /// since the transaction's first read is an error.
@@ -22,10 +22,10 @@ const LEVELS: [&str; 5] = [
 fn mariadb_passes_the_guard_tests_at_every_isolation_level() {
     let Some(server) = PrivateMariadb::start() else { return };
     for (number, level) in (0..).zip(LEVELS) {
-        for (promise_number, (name, promise)) in (0..).zip(promises::ALL) {
+        for (case_number, (name, case)) in (0..).zip(transaction_guard::ALL) {
             println!("{level}: {name}");
-            let database = format!("level_{number}_promise_{promise_number}");
-            promise(&Mariadb::make(&server, database, level));
+            let database = format!("level_{number}_case_{case_number}");
+            case(&Mariadb::make(&server, database, level));
         }
     }
     a_name_that_is_too_long_is_refused_and_not_cut(&Mariadb::make(&server, "long_names".into(), "DO 0"));

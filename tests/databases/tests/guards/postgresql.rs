@@ -5,8 +5,8 @@ use postgres::types::ToSql;
 use postgres::{Client, NoTls};
 use private_databases::PrivatePostgres;
 
-use crate::promises;
 use crate::store::{Connection, Refusal, Store, TABLES, Value, assert_stale};
+use crate::transaction_guard;
 
 pub(crate) const LEVELS: [&str; 3] = ["read committed", "repeatable read", "serializable"];
 
@@ -14,10 +14,10 @@ pub(crate) const LEVELS: [&str; 3] = ["read committed", "repeatable read", "seri
 fn postgresql_passes_the_guard_tests_at_every_isolation_level() {
     let Some(server) = PrivatePostgres::start() else { return };
     for (number, level) in (0..).zip(LEVELS) {
-        for (promise_number, (name, promise)) in (0..).zip(promises::ALL) {
+        for (case_number, (name, case)) in (0..).zip(transaction_guard::ALL) {
             println!("{level}: {name}");
-            let url = server.new_database(&format!("level_{number}_promise_{promise_number}"));
-            promise(&Postgresql::make(url, level));
+            let url = server.new_database(&format!("level_{number}_case_{case_number}"));
+            case(&Postgresql::make(url, level));
         }
     }
 }

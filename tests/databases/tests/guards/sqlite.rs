@@ -6,16 +6,16 @@ use std::time::Duration;
 use rusqlite::types::{ToSql, ToSqlOutput};
 use rusqlite::{ErrorCode, params_from_iter};
 
-use crate::promises;
 use crate::store::{Connection, Refusal, Store, TABLES, Value};
+use crate::transaction_guard;
 
 #[test]
 fn sqlite_passes_the_guard_tests() {
     for journal in ["delete", "wal"] {
-        for (name, promise) in promises::ALL {
+        for (name, case) in transaction_guard::ALL {
             println!("journal_mode = {journal}: {name}");
             let directory = tempfile::tempdir().unwrap();
-            promise(&Sqlite::make(&directory.path().join("store.db"), journal));
+            case(&Sqlite::make(&directory.path().join("store.db"), journal));
         }
     }
 }

@@ -10,7 +10,7 @@ use super::replay::Replayed;
 use crate::network::compatibility::unsupported_version;
 use crate::network::{Peering, ProbeTarget, probe_all, probe_directly};
 use crate::runtime::env::{Disk, NodeId, PeerAddress, Runtime, random_u128};
-use crate::start::founding::{InitialConfig, init_data_dir};
+use crate::start::initial_data_dir::{InitialConfig, init_data_dir};
 use crate::storage::identity::Identity;
 use crate::storage::lineage::Lineage;
 use crate::storage::log::Log;

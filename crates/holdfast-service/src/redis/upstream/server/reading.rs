@@ -109,7 +109,8 @@ impl Link {
     ) -> Result<Vec<(RemoteKey, Content)>, Fault> {
         let Some(first) = keys.first() else { return Ok(Vec::new()) };
         let asked = keys.iter().take(KEYS_PER_COMMAND).take_while(|key| key.db == first.db);
-        let mut read = looking_script(include_str!("read.lua"), asked.map(|key| key.name.clone()).collect());
+        let mut read =
+            script_with_key_reader(include_str!("read.lua"), asked.map(|key| key.name.clone()).collect());
         read.push(BYTES_PER_COMMAND.to_string().into());
         self.select(first.db).await?;
         let reply = self.call(read).await?;
@@ -210,9 +211,9 @@ pub(crate) fn parse_digests(reply: &Reply) -> Vec<Option<Digest>> {
     reply.items().iter().map(digest).collect()
 }
 
-/// Builds an `EVAL` of `text`, preceded by `new_writes.lua`. The script's own arguments start at `ARGV[3]`.
-pub(super) fn looking_script(text: &str, keys: Vec<Bytes>) -> Command {
-    let mut command = script(&[include_str!("look.lua"), text].concat(), keys);
+/// Builds an `EVAL` of `text`, preceded by `read_key.lua`. The script's own arguments start at `ARGV[3]`.
+pub(super) fn script_with_key_reader(text: &str, keys: Vec<Bytes>) -> Command {
+    let mut command = script(&[include_str!("read_key.lua"), text].concat(), keys);
     command.extend([VALUE_LEN_MAX, ELEMENTS_MAX].map(|limit| limit.to_string().into()));
     command
 }

@@ -12,7 +12,7 @@ use holdfast_redis::ReplyError;
 use super::connect::{random_token, text_of};
 use super::content::Content;
 use super::link::{Fault, Link, command};
-use super::reading::{RemoteKey, looking_script, script, strings};
+use super::reading::{RemoteKey, script, script_with_key_reader, strings};
 
 const TOKEN_KEY: &str = "holdfast:move:token";
 /// The hash that stores a hand-back's receipts. Each database has its own.
@@ -61,7 +61,7 @@ impl Writer {
         let mut skipped = Vec::new();
         let mut rest = replacements.iter().peekable();
         while let Some(db) = rest.peek().map(|next| next.key.db) {
-            let mut write = looking_script(include_str!("write.lua"), vec![TOKEN_KEY.into()]);
+            let mut write = script_with_key_reader(include_str!("write.lua"), vec![TOKEN_KEY.into()]);
             write.extend(command(&[&self.token, &db.to_string(), RECEIPTS_KEY]));
             let mut bytes = 0;
             while let Some(next) = rest.next_if(|next| next.key.db == db && bytes < SCRIPT_BYTES) {

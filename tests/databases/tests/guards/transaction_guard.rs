@@ -7,14 +7,14 @@ use crate::{in_the_row, races};
 const LAST: i64 = (1 << 53) - 1;
 
 /// A guarantee's name and test.
-pub(crate) type Promise = (&'static str, fn(&dyn Store));
+pub(crate) type Case = (&'static str, fn(&dyn Store));
 
-macro_rules! promises {
-    ($($promise:path,)*) => { &[$((stringify!($promise), $promise)),*] };
+macro_rules! cases {
+    ($($case:path,)*) => { &[$((stringify!($case), $case)),*] };
 }
 
 /// The tests that run on every database.
-pub(crate) const ALL: &[Promise] = promises! {
+pub(crate) const ALL: &[Case] = cases! {
     a_stale_fence_is_refused_and_its_transaction_changes_nothing,
     one_holder_writes_many_times_until_a_newer_one_takes_over,
     an_unknown_lock_starts_at_its_first_fence,

@@ -15,7 +15,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 fn the_tests_with_many_waiters_pass_with_256_file_descriptors() {
     let mut wrapper = Command::new("sh");
     wrapper.args(["-c", r#"ulimit -n 256 && exec "$@""#, "sh"]);
-    rerun::assert_passes(wrapper, &["crowd::", "--ignored", "--test-threads=1"], 2);
+    rerun::assert_passes(wrapper, &["descriptor_limit::", "--ignored", "--test-threads=1"], 2);
 }
 
 fn patient_client(fake: &Fake) -> Client {
