@@ -45,7 +45,7 @@ impl Holders {
 
     pub(crate) fn stop(self) -> Renewals {
         self.is_stopped.store(true, Ordering::Relaxed);
-        self.thread.join().expect("no holder panics")
+        self.thread.join().expect("the mutex is not poisoned")
     }
 }
 

@@ -60,13 +60,13 @@ impl Counters {
     /// Ignores latencies outside the measured phase.
     pub(crate) fn record_latency(&self, latency: Duration) {
         if self.is(Phase::Measured) {
-            self.latencies.lock().expect("nothing panics while it holds this").record(latency);
+            self.latencies.lock().expect("the mutex is not poisoned").record(latency);
         }
     }
 
     /// Counts a failure, in every phase.
     pub(crate) fn failed(&self, error: &TargetError) {
-        self.failures.lock().expect("nothing panics while it holds this").count_one(error);
+        self.failures.lock().expect("the mutex is not poisoned").count_one(error);
     }
 
     /// The number of operations of each client.
@@ -79,10 +79,10 @@ impl Counters {
     }
 
     pub(crate) fn failures(&self) -> Failures {
-        self.failures.lock().expect("nothing panics while it holds this").clone()
+        self.failures.lock().expect("the mutex is not poisoned").clone()
     }
 
     pub(crate) fn latency(&self) -> Option<Latency> {
-        self.latencies.lock().expect("nothing panics while it holds this").summary()
+        self.latencies.lock().expect("the mutex is not poisoned").summary()
     }
 }

@@ -68,8 +68,8 @@ pub(crate) struct ClusterState {
     pub(crate) upstream: Arc<UpstreamState>,
     pub(crate) originals: Originals,
     pub(crate) wall_clock: WallClock,
-    /// See [`LockTable::reopens_since`].
-    pub(crate) reopens_since: Option<u64>,
+    /// See [`LockTable::fence_advance_since_ms`].
+    pub(crate) fence_advance_since_ms: Option<u64>,
 }
 
 /// The last fence, ticket and event number that were handed out; 0 before the first.

@@ -102,7 +102,7 @@ impl Traces {
     }
 
     /// Records the spans of a request that has just completed.
-    pub(crate) fn responded(&self, request: &RequestSummary<'_>, request_id: &str, parent: &Context) {
+    pub(crate) fn record_response(&self, request: &RequestSummary<'_>, request_id: &str, parent: &Context) {
         let now = SystemTime::now();
         let begun = now.checked_sub(request.took).unwrap_or(now);
         let mut span = self.0.tracer.build_with_context(root(request, request_id, begun), parent);

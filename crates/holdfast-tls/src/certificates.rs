@@ -232,7 +232,7 @@ fn validate(files: Files, node: Option<&RoleNames>) -> Result<Arc<Material>, Fol
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("nothing panics with this lock held")
+    mutex.lock().expect("the mutex is not poisoned")
 }
 
 impl fmt::Debug for Certificates {

@@ -21,7 +21,7 @@ use crate::process::runtime;
 const ACCESS_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Makes the call, and prints the response or returns the failure.
-pub(crate) fn response<T, U: DeserializeOwned>(
+pub(crate) fn call_and_print<T, U: DeserializeOwned>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
     text: impl Fn(&U) -> String,
@@ -29,7 +29,7 @@ pub(crate) fn response<T, U: DeserializeOwned>(
     call(future, how, text)?.map_err(|error| Failure::of_call(&error))
 }
 
-/// Like [`response`], for a read that has `--stale`.
+/// Like [`call_and_print`], for a read that has `--stale`.
 pub(crate) fn read<T, U: DeserializeOwned>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,

@@ -147,7 +147,7 @@ async fn only_a_previously_renewed_redis_lock_becomes_overdue() {
     assert_eq!(redis.pipeline(&["SET never t NX PX 42000", "SET once t NX PX 60000"]).await, "[OK, OK]");
     let_pass(Duration::from_secs(2)).await;
     assert_eq!(redis.ask("PEXPIRE once 40000").await, "1");
-    let overdue = eventually(PATIENCE, "a take is overdue", async || {
+    let overdue = eventually(PATIENCE, "a Redis lock is overdue", async || {
         let overview = get(&cluster.client(1), "/v1/overview?overdue=true").await;
         overview["locks"][0]["name"].as_str().map(String::from)
     });

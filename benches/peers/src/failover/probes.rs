@@ -78,7 +78,7 @@ async fn probe<T: Target>(target: &T, number: usize, results: &Mutex<Results>) -
 }
 
 fn lock(results: &Mutex<Results>) -> MutexGuard<'_, Results> {
-    results.lock().expect("nothing panics while it holds this")
+    results.lock().expect("the mutex is not poisoned")
 }
 
 pub(super) fn settings(number: usize) -> Settings {

@@ -152,24 +152,24 @@ impl Lease {
     }
 
     pub(crate) fn max_deadline(&self) -> Option<Moment> {
-        *self.max_deadline.lock().expect("no holder panics")
+        *self.max_deadline.lock().expect("the mutex is not poisoned")
     }
 
     /// Records when the maximum hold time ends, based on the response to a request sent at `sent`.
     pub(crate) fn set_max_hold(&self, sent: Moment, max_left_ms: Option<u64>) {
         if let Some(left) = max_left_ms.map(Duration::from_millis) {
-            *self.max_deadline.lock().expect("no holder panics") = Some(local_deadline(sent, left));
+            *self.max_deadline.lock().expect("the mutex is not poisoned") = Some(local_deadline(sent, left));
         }
     }
 
     /// Records a session's forced holds. Its guards notice when its deadline is extended next.
     pub(crate) fn set_forced(&self, fences: BTreeSet<u64>) {
-        *self.forced.lock().expect("no holder panics") = fences;
+        *self.forced.lock().expect("the mutex is not poisoned") = fences;
     }
 
     fn is_forced(&self) -> bool {
         let (Some(session), Some(fence)) = (&self.session, self.fence.get()) else { return false };
-        session.forced.lock().expect("no holder panics").contains(fence)
+        session.forced.lock().expect("the mutex is not poisoned").contains(fence)
     }
 
     fn raise_deadline(&self, new: Moment) {

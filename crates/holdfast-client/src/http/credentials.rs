@@ -115,7 +115,7 @@ impl ApiKey {
     pub(crate) fn latest(&self) -> String {
         let Some(file) = &self.file else { return self.text.clone() };
         let modified = file.path.metadata().and_then(|metadata| metadata.modified()).ok();
-        let (read_at, version, text) = &mut *file.latest.lock().expect("no holder panics");
+        let (read_at, version, text) = &mut *file.latest.lock().expect("the mutex is not poisoned");
         // Also reload periodically, because two writes can have the same modification time.
         if modified != *version || read_at.elapsed() >= KEY_RELOAD_INTERVAL {
             (*read_at, *version) = (Instant::now(), modified);

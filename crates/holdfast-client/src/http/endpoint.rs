@@ -105,7 +105,7 @@ impl Endpoints {
 
     /// Looks up all host names in the background if that is due, so that a holder can later fail over without DNS.
     pub(crate) fn refresh_addresses(&self) {
-        let mut refreshed_at = self.refreshed_at.lock().expect("no holder panics");
+        let mut refreshed_at = self.refreshed_at.lock().expect("the mutex is not poisoned");
         if refreshed_at.is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL) {
             *refreshed_at = Some(Instant::now());
             self.start_lookups();
@@ -136,11 +136,11 @@ impl Endpoints {
     }
 
     pub(crate) fn record_response(&self, at: usize, now: Moment) {
-        self.last_responses.lock().expect("no holder panics")[at] = Some(now);
+        self.last_responses.lock().expect("the mutex is not poisoned")[at] = Some(now);
     }
 
     pub(crate) fn responded_since(&self, at: usize, moment: Moment) -> bool {
-        self.last_responses.lock().expect("no holder panics")[at] > Some(moment)
+        self.last_responses.lock().expect("the mutex is not poisoned")[at] > Some(moment)
     }
 }
 

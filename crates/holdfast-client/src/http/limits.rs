@@ -53,7 +53,7 @@ impl Limits {
     }
 
     pub(crate) fn of_lock(&self, key: String) -> LockLimit<'_> {
-        let mut by_lock = self.by_lock.lock().expect("no holder panics");
+        let mut by_lock = self.by_lock.lock().expect("the mutex is not poisoned");
         let unused = || (Arc::new(Semaphore::new(self.waits_per_lock)), 0);
         let (permits, waiters) = by_lock.entry(key.clone()).or_insert_with(unused);
         *waiters += 1;
@@ -70,7 +70,7 @@ pub(crate) struct LockLimit<'a> {
 
 impl Drop for LockLimit<'_> {
     fn drop(&mut self) {
-        let mut by_lock = self.limits.by_lock.lock().expect("no holder panics");
+        let mut by_lock = self.limits.by_lock.lock().expect("the mutex is not poisoned");
         let (_, waiters) = by_lock.get_mut(&self.key).expect("a lock with waiters has an entry");
         *waiters -= 1;
         if *waiters == 0 {

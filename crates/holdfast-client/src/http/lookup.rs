@@ -139,5 +139,5 @@ pub(super) fn late_result(name: &str) -> Option<LookupResult> {
 }
 
 fn hosts() -> MutexGuard<'static, BTreeMap<String, Host>> {
-    HOSTS.lock().expect("no holder panics")
+    HOSTS.lock().expect("the mutex is not poisoned")
 }

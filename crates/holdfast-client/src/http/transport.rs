@@ -99,7 +99,7 @@ impl Transport {
     /// connections may expire soon.
     fn pool(&self) -> MutexGuard<'_, Pool> {
         let generation = self.generation();
-        let mut pool = self.pool.lock().expect("no holder panics");
+        let mut pool = self.pool.lock().expect("the mutex is not poisoned");
         if pool.generation < generation {
             *pool = Pool::new(&self.tls, generation, self.connect_timeout);
         }

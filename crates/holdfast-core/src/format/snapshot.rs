@@ -61,8 +61,8 @@ enum Record {
     Session(SessionId, Session),
     EndedSession(SessionId, EndedSession),
     Event(Event),
-    /// See [`LockTable::reopens_since`]; most tables have none.
-    ReopensSince(u64),
+    /// See [`LockTable::fence_advance_since_ms`]; most tables have none.
+    FenceAdvanceSince(u64),
     /// From version 2 on.
     Forced(SessionId, Vec<ForcedHold>),
     /// From version 2 on.
@@ -156,7 +156,7 @@ struct Body {
     prefixes: OwnedPrefixes,
     upstream: Arc<UpstreamState>,
     originals: Originals,
-    reopens_since: Option<u64>,
+    fence_advance_since_ms: Option<u64>,
 }
 
 /// Why a snapshot cannot be read.
@@ -273,8 +273,8 @@ impl SnapshotView {
                 if let Some(activity) = &body.activity {
                     write_record(piece, &Record::Activity(activity.clone()));
                 }
-                if let Some(unix_ms) = body.reopens_since {
-                    write_record(piece, &Record::ReopensSince(unix_ms));
+                if let Some(unix_ms) = body.fence_advance_since_ms {
+                    write_record(piece, &Record::FenceAdvanceSince(unix_ms));
                 }
                 if body.prefixes.revision > 0 {
                     write_record(piece, &Record::Prefixes(body.prefixes.clone()));
@@ -347,7 +347,7 @@ impl LockTable {
             sessions: self.sessions.live().clone(),
             ended_sessions: self.sessions.ended_map().clone(),
             events: self.history.kept().clone(),
-            reopens_since: self.cluster.reopens_since,
+            fence_advance_since_ms: self.cluster.fence_advance_since_ms,
             forced: self.sessions.forced.clone(),
             hold_limits: self.callers.hold_limits.clone(),
             keys: self.keys.entries.clone(),

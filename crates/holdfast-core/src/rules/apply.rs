@@ -36,7 +36,7 @@ impl LockTable {
     /// Like [`Self::apply`], with another bound than [`EXPIRIES_PER_ENTRY`]. Tests use it to leave deadlines overdue.
     #[doc(hidden)]
     pub fn apply_with_bound(&mut self, batch: &Batch, expiries_max: u64) -> Applied {
-        if self.cluster.reopens_since.is_some() {
+        if self.cluster.fence_advance_since_ms.is_some() {
             self.advance_fences(batch);
         }
         self.entry.arrivals.clear();

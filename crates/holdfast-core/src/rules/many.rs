@@ -127,7 +127,7 @@ impl LockTable {
     }
 
     /// The locks that an attempt holds, or waits for.
-    pub fn places_of_many(&self, key: &AttemptKey) -> Option<&[AttemptRef]> {
+    pub fn parts_of_many(&self, key: &AttemptKey) -> Option<&[AttemptRef]> {
         self.many.get(key).map(|many| many.parts.as_slice())
     }
 }

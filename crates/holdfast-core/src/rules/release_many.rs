@@ -70,7 +70,7 @@ impl LockTable {
     fn parts_for(&self, key: &AttemptKey, named: Option<&LockList<AttemptRef>>) -> Option<Vec<AttemptRef>> {
         match named {
             Some(parts) => Some(parts.iter().cloned().collect()),
-            None => self.places_of_many(key).map(<[AttemptRef]>::to_vec),
+            None => self.parts_of_many(key).map(<[AttemptRef]>::to_vec),
         }
     }
 

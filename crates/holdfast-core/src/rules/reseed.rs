@@ -74,7 +74,7 @@ impl LockTable {
         table.cluster.id = Some(cluster);
         table.counters.fence = first_fence(unix_ms).filter(|_| !planted(Bug::FencesBeginAtOne)).unwrap_or(0);
         // The cluster has not started, and has no predecessor whose running time it must skip.
-        table.cluster.reopens_since = Some(u64::MAX);
+        table.cluster.fence_advance_since_ms = Some(u64::MAX);
         for (node, storage) in members {
             table.cluster.nodes.register(node, storage);
         }
@@ -117,8 +117,8 @@ impl LockTable {
 
     /// The wall clock time of the state that the cluster was seeded with, in milliseconds since 1970; none once it
     /// has started.
-    pub fn reopens_since(&self) -> Option<u64> {
-        self.cluster.reopens_since
+    pub fn fence_advance_since_ms(&self) -> Option<u64> {
+        self.cluster.fence_advance_since_ms
     }
 
     /// Raises the counters a second time, by the elapsed time on the first leader's wall clock.
@@ -127,8 +127,8 @@ impl LockTable {
             Op::AdvanceFences { unix_ms } => Some(*unix_ms),
             _ => None,
         });
-        let Some((since, now)) = self.cluster.reopens_since.zip(unix_ms) else { return };
-        self.cluster.reopens_since = None;
+        let Some((since, now)) = self.cluster.fence_advance_since_ms.zip(unix_ms) else { return };
+        self.cluster.fence_advance_since_ms = None;
         let by = now.saturating_sub(since).saturating_mul(FENCES_PER_MS).min(JUMP_FOR_TIME_MAX);
         if !planted(Bug::RestoredClusterSkipsClock) {
             self.counters.fence = self.counters.fence.saturating_add(by).min(Fence::MAX.0);
@@ -141,12 +141,12 @@ impl LockTable {
         match first_fence(since).filter(|first| *first > self.counters.fence) {
             Some(first) => {
                 self.counters.fence = first;
-                self.cluster.reopens_since = Some(since);
+                self.cluster.fence_advance_since_ms = Some(since);
             }
             // The clock is behind the fences or implausible, so jump by a fixed distance.
             None => {
                 self.counters.fence += JUMP;
-                self.cluster.reopens_since.get_or_insert(since);
+                self.cluster.fence_advance_since_ms.get_or_insert(since);
             }
         }
         self.shift_numbers(JUMP);

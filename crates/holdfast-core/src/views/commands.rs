@@ -63,7 +63,7 @@ impl LockTable {
             Op::AcquireMany(attempt) => many.extend(attempt.items.iter().map(|item| &item.place)),
             Op::RenewMany { key, named, .. } | Op::ReleaseMany { key, named } => match named {
                 Some(named) => many.extend(named.iter()),
-                None => many.extend(self.places_of_many(key).unwrap_or_default()),
+                None => many.extend(self.parts_of_many(key).unwrap_or_default()),
             },
             _ => {}
         }

@@ -50,13 +50,13 @@ fn fences_jump_at_the_restore_and_again_for_the_elapsed_time() {
     let before = scenario.grants(0, acquire(ALICE, "db")).fence.0;
     let first_after = |unix_ms: u64| {
         let mut reseeded = Reseeded::of(&scenario, Holds::Kept, None);
-        assert_eq!(reseeded.table.reopens_since(), Some(1_000));
+        assert_eq!(reseeded.table.fence_advance_since_ms(), Some(1_000));
         // The position of `AdvanceFences` in the batch does not matter.
         let origin = Origin { node: 1, boot: 1, call: 1 };
         let outcomes = reseeded
             .apply(0, vec![acquire(BOB, "new").op(origin, &BTreeMap::new()), Op::AdvanceFences { unix_ms }]);
         let Ok(CommandOutput::Granted(grant)) = &outcomes[0] else { panic!("not granted: {outcomes:?}") };
-        assert_eq!(reseeded.table.reopens_since(), None);
+        assert_eq!(reseeded.table.fence_advance_since_ms(), None);
         // A second `AdvanceFences` has no effect.
         reseeded.apply(0, vec![Op::AdvanceFences { unix_ms: unix_ms.saturating_add(10_000) }]);
         assert_eq!(reseeded.table.last_fence(), grant.fence.0);

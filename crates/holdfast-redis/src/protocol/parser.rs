@@ -130,11 +130,6 @@ impl Parser {
         std::mem::take(&mut self.has_refused_watch)
     }
 
-    /// Whether the beginning of a command has been read, and its end has not.
-    pub fn is_inside_command(&self) -> bool {
-        !matches!(self.state, State::Start)
-    }
-
     fn read_count(&mut self, input: &mut BytesMut) -> Result<bool, ParseError> {
         let Some(count) = take_header(input, ParseError::InvalidCount)? else { return Ok(false) };
         let Ok(count @ 1..) = usize::try_from(count) else { return Ok(true) };

@@ -54,7 +54,7 @@ pub enum Reply {
     BigNumber(Bytes),
     /// Plain text for people. A bulk string in RESP2.
     Verbatim(Bytes),
-    /// The fence of a take that is not committed yet. [`Reply::fill_in_fences`] replaces it.
+    /// The fence of a Redis lock that is not committed yet. [`Reply::fill_in_fences`] replaces it.
     FenceOf(Key),
 }
 

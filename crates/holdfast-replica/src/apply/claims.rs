@@ -114,7 +114,7 @@ impl Claims {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Fence, Unclaimed>> {
-        self.unclaimed.lock().expect("no holder panics")
+        self.unclaimed.lock().expect("the mutex is not poisoned")
     }
 }
 

@@ -34,7 +34,7 @@ pub(crate) struct Effects {
     pub(crate) keys: KeyProgress,
     pub(crate) checkpoints: Checkpoints,
     pub(crate) progress: Watched<Progress>,
-    /// The term of the last applied entry, and [`Progress::reopens`].
+    /// The term of the last applied entry, and [`Progress::needs_fence_advance`].
     pub(crate) term_and_fence_advance: Watched<(u64, bool)>,
     /// Notifies only of deadlines before the tick task's next wakeup.
     pub(crate) schedule: Watched<Schedule>,
@@ -92,10 +92,10 @@ impl Effects {
             progress.position = position;
             progress.now = table.now();
             progress.cluster = table.cluster();
-            progress.reopens = table.reopens_since().is_some();
+            progress.needs_fence_advance = table.fence_advance_since_ms().is_some();
             true
         });
-        let term_and_fence_advance = (position.term, table.reopens_since().is_some());
+        let term_and_fence_advance = (position.term, table.fence_advance_since_ms().is_some());
         self.term_and_fence_advance
             .change(|last| std::mem::replace(last, term_and_fence_advance) != term_and_fence_advance);
         self.schedule.change(|schedule| {

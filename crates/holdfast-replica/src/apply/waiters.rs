@@ -130,11 +130,11 @@ impl Waiters {
     ///
     /// A call that is proposed twice can be granted from the queue in between. The second reply then carries the grant.
     pub(crate) fn mark_finished(&self, number: u32) {
-        self.responded.lock().expect("no holder panics").insert(number);
+        self.responded.lock().expect("the mutex is not poisoned").insert(number);
     }
 
     fn has_response(&self, number: u32) -> bool {
-        self.responded.lock().expect("no holder panics").numbers.contains(&number)
+        self.responded.lock().expect("the mutex is not poisoned").numbers.contains(&number)
     }
 
     /// The number of attempts with a client connected to this node.
@@ -209,7 +209,7 @@ impl Waiters {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<AttemptKey, Vec<WaitingCall>>> {
-        self.calls.lock().expect("no holder panics")
+        self.calls.lock().expect("the mutex is not poisoned")
     }
 }
 

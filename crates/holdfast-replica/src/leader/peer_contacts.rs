@@ -31,16 +31,16 @@ impl<R: Runtime> PeerContacts<R> {
     }
 
     pub(crate) fn note(&self, peer: NodeId, direction: Direction) {
-        self.last.lock().expect("no holder panics").insert((peer, direction), R::Instant::now());
+        self.last.lock().expect("the mutex is not poisoned").insert((peer, direction), R::Instant::now());
     }
 
     pub(crate) fn note_round_trip(&self, peer: NodeId, round_trip: Duration) {
-        self.round_trips.lock().expect("no holder panics").insert(peer, round_trip);
+        self.round_trips.lock().expect("the mutex is not poisoned").insert(peer, round_trip);
     }
 
     /// How long the last successful status request to `peer` took. Zero before the first one.
     pub(crate) fn round_trip(&self, peer: NodeId) -> Duration {
-        self.round_trips.lock().expect("no holder panics").get(&peer).copied().unwrap_or_default()
+        self.round_trips.lock().expect("the mutex is not poisoned").get(&peer).copied().unwrap_or_default()
     }
 
     /// The time since this node started.
@@ -50,7 +50,7 @@ impl<R: Runtime> PeerContacts<R> {
 
     /// Whether at least one direction has been silent for too long.
     pub(crate) fn is_broken(&self, peer: NodeId) -> bool {
-        let last = self.last.lock().expect("no holder panics");
+        let last = self.last.lock().expect("the mutex is not poisoned");
         let last_contact = |direction| last.get(&(peer, direction)).copied().unwrap_or(self.started);
         last_contact(Direction::Incoming).min(last_contact(Direction::Outgoing)) + SILENCE_MAX
             < R::Instant::now()

@@ -59,7 +59,7 @@ impl<R: Runtime> Reports<R> {
             disk_health: Some(self.disk_health()),
             stalled: self.followers.stalled(),
             plain_callers: self.peer_stats.plain_callers.list(),
-            vitals: self.vitals.lock().expect("no holder panics").clone(),
+            vitals: self.vitals.lock().expect("the mutex is not poisoned").clone(),
             table: Some(TableSize {
                 bytes: self.effects.table_bytes.load(Ordering::Relaxed),
                 bytes_max: self.node.table_bytes_max.get(),
@@ -82,7 +82,10 @@ impl<R: Runtime> Reports<R> {
         let asked = R::Instant::now();
         let response = self.transport.call(peer, lane, kind, Bytes::new(), REPORT_TIMEOUT).await;
         let report = NodeReport::decode(&response.ok()?)?;
-        self.priorities.lock().expect("no holder panics").insert(peer.node, report.leader_priority());
+        self.priorities
+            .lock()
+            .expect("the mutex is not poisoned")
+            .insert(peer.node, report.leader_priority());
         self.contacts.note(peer.node, Direction::Outgoing);
         self.contacts.note_round_trip(peer.node, asked.elapsed());
         Some(report)
@@ -107,7 +110,7 @@ impl<R: Runtime> Reports<R> {
         if node == self.node.id {
             return self.node.leader_priority;
         }
-        self.priorities.lock().expect("no holder panics").get(&node).copied().unwrap_or_default()
+        self.priorities.lock().expect("the mutex is not poisoned").get(&node).copied().unwrap_or_default()
     }
 
     pub(crate) async fn refresh_priorities(&self) {
@@ -117,12 +120,14 @@ impl<R: Runtime> Reports<R> {
 
     /// Records that an operator chose this node as the leader. This applies to its current or imminent term as leader.
     pub(crate) fn pin(&self) {
-        *self.pinned_at.lock().expect("no holder panics") = Some(R::Instant::now());
+        *self.pinned_at.lock().expect("the mutex is not poisoned") = Some(R::Instant::now());
     }
 
     /// Whether an operator chose this node as the leader, which overrides priorities.
     pub(crate) fn is_pinned(&self) -> bool {
-        let Some(pinned_at) = *self.pinned_at.lock().expect("no holder panics") else { return false };
+        let Some(pinned_at) = *self.pinned_at.lock().expect("the mutex is not poisoned") else {
+            return false;
+        };
         let leadership = &self.consensus.leadership;
         let age = R::Instant::now() - pinned_at;
         leadership.leading().is_some_and(|leading| age < leading.span() + CALL_TIMEOUT)

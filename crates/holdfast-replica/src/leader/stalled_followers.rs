@@ -28,7 +28,7 @@ impl<R: Runtime> FollowerProgress<R> {
     pub(crate) fn update(&self) {
         let stored = self.follower_indexes();
         let now = R::Instant::now();
-        let mut known = self.known.lock().expect("no holder panics");
+        let mut known = self.known.lock().expect("the mutex is not poisoned");
         known.retain(|node, _| stored.contains_key(node));
         for (node, (index, last)) in stored {
             let progress = known.entry(node).or_insert((index, now));
@@ -41,7 +41,7 @@ impl<R: Runtime> FollowerProgress<R> {
     /// The followers that lag and have made no progress for [`STALLED_AFTER`].
     pub(crate) fn stalled(&self) -> Vec<Stalled> {
         let now = R::Instant::now();
-        let known = self.known.lock().expect("no holder panics");
+        let known = self.known.lock().expect("the mutex is not poisoned");
         let stalled = self.follower_indexes().into_iter().filter_map(|(node, (index, last))| {
             let (_, since) = known.get(&node).filter(|(known, _)| *known == index)?;
             let stalled_for = now.saturating_duration_since(*since);

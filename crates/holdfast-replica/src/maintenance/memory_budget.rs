@@ -78,7 +78,7 @@ impl MemoryBudget {
     /// Returns `None` if neither this node nor a responding voter has a budget.
     pub(crate) fn usage(&self) -> Option<Usage> {
         let Reported { smallest, latest: (index, reported_bytes) } =
-            *self.reported.lock().expect("no holder panics");
+            *self.reported.lock().expect("the mutex is not poisoned");
         let own = self.node.table_bytes_max.get().map(|bytes| Budget { bytes, node: self.node.id });
         let budget = own.into_iter().chain(smallest).min()?;
         let bytes = self.effects.table_bytes.load(Ordering::Relaxed);
@@ -119,7 +119,7 @@ impl MemoryBudget {
             });
             let sizes =
                 known.values().filter_map(|(_, report)| Some((report.applied_index, report.table?.bytes)));
-            *self.reported.lock().expect("no holder panics") =
+            *self.reported.lock().expect("the mutex is not poisoned") =
                 Reported { smallest: budgets.min(), latest: sizes.max().unwrap_or_default() };
             // A new node learns its peers within moments, and must not serve for long without their budgets.
             R::sleep(if voters.is_empty() { REFRESH_INTERVAL / 10 } else { REFRESH_INTERVAL }).await;

@@ -155,11 +155,11 @@ pub(crate) struct LeadersLogs(Mutex<BTreeMap<NodeId, u64>>);
 
 impl LeadersLogs {
     pub(crate) fn note(&self, leader: NodeId, stored: u64) {
-        self.0.lock().expect("no holder panics").insert(leader, stored);
+        self.0.lock().expect("the mutex is not poisoned").insert(leader, stored);
     }
 
     fn get(&self, leader: NodeId) -> Option<u64> {
-        self.0.lock().expect("no holder panics").get(&leader).copied()
+        self.0.lock().expect("the mutex is not poisoned").get(&leader).copied()
     }
 }
 

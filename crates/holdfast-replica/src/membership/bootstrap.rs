@@ -102,7 +102,7 @@ pub(crate) struct BootstrapState {
 /// state.
 pub(crate) fn has_begun(progress: &Progress, log: &Log) -> bool {
     let goes_on = || log.last().is_some_and(|last| last.index > progress.position.index);
-    progress.cluster.is_some() && (!progress.reopens || goes_on())
+    progress.cluster.is_some() && (!progress.needs_fence_advance || goes_on())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

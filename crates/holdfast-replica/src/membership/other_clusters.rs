@@ -103,7 +103,7 @@ impl<R: Runtime> OtherClusters<R> {
     /// One warning for each node.
     pub(crate) fn reasons(&self) -> Vec<String> {
         let now = R::Instant::now();
-        let mut seen = self.seen.lock().expect("no holder panics");
+        let mut seen = self.seen.lock().expect("the mutex is not poisoned");
         seen.retain(|_, node| node.seen + FORGOTTEN_AFTER > now && !planted(Bug::OtherClusterUnreported));
         let mut reasons: Vec<_> = seen.values().map(|node| node.warning.clone()).collect();
         reasons.extend(self.refusal());
@@ -116,7 +116,7 @@ impl<R: Runtime> OtherClusters<R> {
     }
 
     fn refusal(&self) -> Option<String> {
-        let (node, responded) = (*self.rival.lock().expect("no holder panics"))?;
+        let (node, responded) = (*self.rival.lock().expect("the mutex is not poisoned"))?;
         (responded + REFUSES_FOR > R::Instant::now()).then(|| {
             format!(
                 "split brain: this single-node cluster grants no new locks while node {node} from its \
@@ -128,7 +128,7 @@ impl<R: Runtime> OtherClusters<R> {
 
     /// Logs the warning if it is new.
     fn note(&self, node: NodeId, warning: String) {
-        let mut all = self.seen.lock().expect("no holder panics");
+        let mut all = self.seen.lock().expect("the mutex is not poisoned");
         if all.get(&node).is_none_or(|before| before.warning != warning) {
             tracing::error!("{warning}");
         }
@@ -230,7 +230,7 @@ impl<R: Runtime> OtherClusters<R> {
         let is_other = self.ancestry().is_some_and(|ours| ours.cluster != theirs.cluster);
         let is_listed = self.bootstrap.first_members.get(&peer.node) == Some(&peer.addr);
         if is_other && is_listed && self.is_alone() {
-            *self.rival.lock().expect("no holder panics") = Some((peer.node, R::Instant::now()));
+            *self.rival.lock().expect("the mutex is not poisoned") = Some((peer.node, R::Instant::now()));
         }
     }
 

@@ -31,7 +31,7 @@ impl PendingHandshakes {
     /// lock peers out.
     pub(super) fn enter(&self, serial: u64, spawn: impl FnOnce() -> AbortHandle) -> bool {
         // Spawn while holding the lock, so that the task cannot call `leave` before it is registered.
-        let mut waiting = self.waiting.lock().expect("no holder panics");
+        let mut waiting = self.waiting.lock().expect("the mutex is not poisoned");
         waiting.insert(serial, spawn());
         if waiting.len() <= UNAUTHENTICATED_MAX {
             return false;
@@ -42,7 +42,7 @@ impl PendingHandshakes {
 
     /// Ends a pending handshake. Returns false if it was evicted.
     pub(super) fn leave(&self, serial: u64) -> bool {
-        self.waiting.lock().expect("no holder panics").remove(&serial).is_some()
+        self.waiting.lock().expect("the mutex is not poisoned").remove(&serial).is_some()
     }
 }
 

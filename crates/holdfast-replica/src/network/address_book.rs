@@ -61,7 +61,7 @@ impl Transport for AddressBook {
             return self.transport.call(to, lane, kind, body, timeout);
         };
         let key = (to.clone(), lane);
-        let is_elsewhere = self.elsewhere.lock().expect("no holder panics").contains(&key);
+        let is_elsewhere = self.elsewhere.lock().expect("the mutex is not poisoned").contains(&key);
         let call = match is_elsewhere {
             true => {
                 let to = PeerAddress { node: to.node, addr: listed.clone() };
@@ -73,7 +73,7 @@ impl Transport for AddressBook {
         async move {
             let response = call.await;
             if let Err(CallError::NotSent(_)) = &response {
-                let mut elsewhere = elsewhere.lock().expect("no holder panics");
+                let mut elsewhere = elsewhere.lock().expect("the mutex is not poisoned");
                 match is_elsewhere {
                     true => elsewhere.remove(&key),
                     false => elsewhere.insert(key),

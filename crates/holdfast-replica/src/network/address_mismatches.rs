@@ -14,13 +14,13 @@ pub(super) struct Mismatches(Mutex<BTreeMap<PeerAddress, BTreeMap<SocketAddr, In
 impl Mismatches {
     /// Returns when the mismatch was first seen.
     pub(super) fn record(&self, member: &PeerAddress, address: SocketAddr, known: &[SocketAddr]) -> Instant {
-        let mut all = self.0.lock().expect("no holder panics");
+        let mut all = self.0.lock().expect("the mutex is not poisoned");
         let of_member = all.entry(member.clone()).or_default();
         of_member.retain(|address, _| known.contains(address));
         *of_member.entry(address).or_insert_with(Instant::now)
     }
 
     pub(super) fn clear(&self, member: &PeerAddress) {
-        self.0.lock().expect("no holder panics").remove(member);
+        self.0.lock().expect("the mutex is not poisoned").remove(member);
     }
 }

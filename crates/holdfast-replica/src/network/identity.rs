@@ -141,7 +141,7 @@ impl PeerIdentity {
         if let Some(own) = *self.cluster.borrow() {
             return own == cluster;
         }
-        let mut joining = self.joining.lock().expect("no holder panics");
+        let mut joining = self.joining.lock().expect("the mutex is not poisoned");
         *joining.get_or_insert(cluster) == cluster
     }
 

@@ -189,7 +189,7 @@ impl Link {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("no holder panics")
+        self.inner.lock().expect("the mutex is not poisoned")
     }
 }
 

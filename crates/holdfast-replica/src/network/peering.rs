@@ -191,7 +191,7 @@ impl Peering {
     /// Logs a warning at most once a minute for each source and reason.
     pub(super) fn warn_throttled(&self, source: impl Display, reason: &'static str, text: impl Display) {
         let source = source.to_string();
-        let mut throttle = self.throttle.lock().expect("no holder panics");
+        let mut throttle = self.throttle.lock().expect("the mutex is not poisoned");
         if throttle.admits(source.clone(), reason, Instant::now()) {
             tracing::warn!(peer = source, reason = reason, "peer connection: {text}");
         }

@@ -52,7 +52,7 @@ impl ConnectionRegistry {
     }
 
     fn replace(&self, owner: Owner, next: Registered) -> Result<Option<oneshot::Receiver<()>>, Refusal> {
-        let mut taken = self.taken.lock().expect("no holder panics");
+        let mut taken = self.taken.lock().expect("the mutex is not poisoned");
         if let Some(present) = taken.get(&owner)
             && present.age >= next.age
         {
@@ -72,7 +72,7 @@ impl Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        let mut taken = self.registry.taken.lock().expect("no holder panics");
+        let mut taken = self.registry.taken.lock().expect("the mutex is not poisoned");
         if taken.get(&self.owner).is_some_and(|present| present.age == self.age) {
             taken.remove(&self.owner);
         }

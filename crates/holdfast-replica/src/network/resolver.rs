@@ -153,7 +153,7 @@ impl Resolver {
 
     /// Whether `address` needs no lookup, or has a last known address.
     pub(super) fn has_address(&self, address: &str) -> bool {
-        let names = self.names.lock().expect("no holder panics");
+        let names = self.names.lock().expect("the mutex is not poisoned");
         let state = split(address).and_then(|(host, _)| names.get(host));
         address.parse::<SocketAddr>().is_ok()
             || state.is_some_and(|state| !state.borrow().addresses.is_empty())
@@ -183,7 +183,7 @@ impl Resolver {
     }
 
     fn state_of(&self, host: &str) -> watch::Sender<NameState> {
-        let mut names = self.names.lock().expect("no holder panics");
+        let mut names = self.names.lock().expect("the mutex is not poisoned");
         if names.len() >= HOST_NAMES_MAX && !names.contains_key(host) {
             let idle = names.iter().filter(|(_, state)| state.borrow().queries == 0);
             let oldest =
@@ -199,13 +199,17 @@ impl Resolver {
     fn warn_of_problem(&self, address: &str, error: Option<&LookupError>) {
         let Some((host, _)) = split(address) else { return };
         let Some(problem) = error.cloned().or_else(|| self.slowness_of(host)) else { return };
-        if self.warnings.lock().expect("no holder panics").admits(host.to_owned(), "dns", Instant::now()) {
+        if self.warnings.lock().expect("the mutex is not poisoned").admits(
+            host.to_owned(),
+            "dns",
+            Instant::now(),
+        ) {
             tracing::warn!(host, "{problem}. Check the name, and the name servers in /etc/resolv.conf");
         }
     }
 
     fn slowness_of(&self, host: &str) -> Option<LookupError> {
-        let names = self.names.lock().expect("no holder panics");
+        let names = self.names.lock().expect("the mutex is not poisoned");
         let duration = names.get(host)?.borrow().latest.as_ref()?.duration();
         (duration > LOOKUP_SLOW_AFTER).then(|| LookupError::Slow { host: host.to_owned() })
     }

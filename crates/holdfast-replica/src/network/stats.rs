@@ -128,7 +128,7 @@ impl PeerStats {
 
     /// The counters of one peer. Takes a lock, so callers keep the result.
     pub fn peer(&self, node: NodeId) -> Arc<PeerCounters> {
-        let mut peers = self.peers.lock().expect("no holder panics");
+        let mut peers = self.peers.lock().expect("the mutex is not poisoned");
         peers.entry(node).or_default().clone()
     }
 

@@ -48,7 +48,7 @@ impl TcpTransport {
     /// Closes all connections and waits for their tasks. Calls in progress and later ones fail.
     pub async fn shutdown(&self) {
         let mut drivers = {
-            let mut links = self.links.lock().expect("no holder panics");
+            let mut links = self.links.lock().expect("the mutex is not poisoned");
             links.is_stopped = true;
             links.by_peer.clear();
             std::mem::take(&mut links.drivers)
@@ -58,7 +58,7 @@ impl TcpTransport {
 
     /// Returns the link to the peer, replacing it if the peer's address has changed.
     fn link(&self, to: &PeerAddress, lane: PeerLane) -> Result<Arc<Link>, CallError> {
-        let mut links = self.links.lock().expect("no holder panics");
+        let mut links = self.links.lock().expect("the mutex is not poisoned");
         if links.is_stopped {
             return Err(CallError::NotSent("the peer network has stopped".to_owned()));
         }

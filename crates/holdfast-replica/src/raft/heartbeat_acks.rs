@@ -22,7 +22,7 @@ impl<R: Runtime> HeartbeatAcks<R> {
     }
 
     pub(crate) fn note(&self, follower: NodeId, term: u64, sent: R::Instant) {
-        let mut acks = self.0.lock().expect("no holder panics");
+        let mut acks = self.0.lock().expect("the mutex is not poisoned");
         let newest = acks.entry(follower).or_insert((term, sent));
         *newest = (*newest).max((term, sent));
     }
@@ -33,7 +33,7 @@ impl<R: Runtime> HeartbeatAcks<R> {
         leader: LeaderTerm,
         membership: &Membership<NodeId, BasicNode>,
     ) -> Option<R::Instant> {
-        let acks = self.0.lock().expect("no holder panics");
+        let acks = self.0.lock().expect("the mutex is not poisoned");
         let acknowledged = |voter: &NodeId| match *voter == leader.node {
             true => Some(R::Instant::now()),
             false => acks.get(voter).filter(|(term, _)| *term == leader.term).map(|(_, sent)| *sent),

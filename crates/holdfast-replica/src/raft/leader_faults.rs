@@ -107,7 +107,7 @@ impl<R: Runtime> LeaderFaults<R> {
     }
 
     fn faults(&self) -> MutexGuard<'_, Faults<R>> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }
 

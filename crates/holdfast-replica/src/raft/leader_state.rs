@@ -71,6 +71,6 @@ impl<R: Runtime> LeaderState<R> {
     }
 
     fn clock(&self) -> MutexGuard<'_, Clock<R>> {
-        self.clock.lock().expect("no holder panics")
+        self.clock.lock().expect("the mutex is not poisoned")
     }
 }

@@ -144,24 +144,24 @@ impl<R: Runtime> Leadership<R> {
     }
 
     pub(crate) fn hears_leader_with_majority(&self) -> bool {
-        self.is_fresh(*self.heard.lock().expect("no holder panics"))
+        self.is_fresh(*self.heard.lock().expect("the mutex is not poisoned"))
     }
 
     /// Records an append from the leader. `now` is 0 if its clock has not started.
     pub(crate) fn heard_from_leader(&self, term: u64, now: ClusterTime, has_majority: bool) {
         let at = Some(R::Instant::now());
-        *self.last_message.lock().expect("no holder panics") = at;
+        *self.last_message.lock().expect("the mutex is not poisoned") = at;
         if has_majority {
-            *self.heard.lock().expect("no holder panics") = at;
+            *self.heard.lock().expect("the mutex is not poisoned") = at;
             self.faults.note_majority();
         }
-        let mut leader_time = self.leader_time.lock().expect("no holder panics");
+        let mut leader_time = self.leader_time.lock().expect("the mutex is not poisoned");
         *leader_time = (*leader_time).max((term, now));
     }
 
     /// When the last append arrived, even from a leader without a quorum.
     pub(crate) fn last_message(&self) -> Option<R::Instant> {
-        *self.last_message.lock().expect("no holder panics")
+        *self.last_message.lock().expect("the mutex is not poisoned")
     }
 
     /// Estimates cluster time from the leader's last message. For metrics only.
@@ -169,7 +169,7 @@ impl<R: Runtime> Leadership<R> {
         if let Some(leading) = self.leading() {
             return leading.now();
         }
-        let (term, leader_time) = *self.leader_time.lock().expect("no holder panics");
+        let (term, leader_time) = *self.leader_time.lock().expect("the mutex is not poisoned");
         if term >= progress.position.term { progress.now.max(leader_time) } else { progress.now }
     }
 
@@ -179,7 +179,7 @@ impl<R: Runtime> Leadership<R> {
     /// kept running.
     fn clock_start(&self, progress: &Progress) -> ClusterTime {
         if_planted!(LeaderClockFromZero, return ClusterTime(0));
-        let (term, leader_time) = *self.leader_time.lock().expect("no holder panics");
+        let (term, leader_time) = *self.leader_time.lock().expect("the mutex is not poisoned");
         match term == progress.term_before {
             true => progress.now.max(leader_time),
             false => progress.now,
@@ -273,8 +273,8 @@ impl<R: Runtime> Leadership<R> {
 
     /// How long ago this node last knew of a leader with a majority, itself included; `None` if it never has.
     pub(crate) fn silence(&self) -> Option<Duration> {
-        let heard = *self.heard.lock().expect("no holder panics");
-        let led = *self.led.lock().expect("no holder panics");
+        let heard = *self.heard.lock().expect("the mutex is not poisoned");
+        let led = *self.led.lock().expect("the mutex is not poisoned");
         let leads = self.leading().and_then(|_| self.last_quorum());
         let last = [heard, led, leads].into_iter().flatten().max()?;
         Some(R::Instant::now().saturating_duration_since(last))
@@ -309,7 +309,7 @@ impl<R: Runtime> Leadership<R> {
             let wanted = led_term.filter(|term| progress.position.term == *term);
             if wanted == leading.as_ref().map(|leading| leading.term) {
                 // `AdvanceFences` has been applied.
-                if let Some(leading) = leading.as_mut().filter(|_| !progress.reopens) {
+                if let Some(leading) = leading.as_mut().filter(|_| !progress.needs_fence_advance) {
                     leading.advances_fences_at = None;
                 }
                 return false;
@@ -318,9 +318,9 @@ impl<R: Runtime> Leadership<R> {
                 return false;
             }
             if leading.is_some() {
-                *self.led.lock().expect("no holder panics") = Some(R::Instant::now());
+                *self.led.lock().expect("the mutex is not poisoned") = Some(R::Instant::now());
             }
-            let advances_fences_at = progress.reopens.then(self.wall_clock);
+            let advances_fences_at = progress.needs_fence_advance.then(self.wall_clock);
             *leading = wanted.map(|term| {
                 LeaderState::begin(
                     term,

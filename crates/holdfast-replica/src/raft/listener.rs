@@ -22,7 +22,7 @@ pub(crate) struct Progress {
     pub(crate) now: ClusterTime,
     pub(crate) cluster: Option<ClusterId>,
     /// Whether the cluster starts from a snapshot and has applied no batch yet.
-    pub(crate) reopens: bool,
+    pub(crate) needs_fence_advance: bool,
 }
 
 /// A change of a replica's state.

@@ -163,7 +163,7 @@ impl<R: Runtime> RaftLogStorage<Types<R>> for LogStore<R> {
         let done = move |result: io::Result<()>| {
             metrics.appended(R::Instant::now() - begun);
             if let (Ok(()), Some(last)) = (&result, last) {
-                pacing.has_stored(node, last);
+                pacing.record_stored(node, last);
             }
             callback.io_completed(result);
             flushes.complete();

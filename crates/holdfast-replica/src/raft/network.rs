@@ -302,7 +302,7 @@ impl<R: Runtime> RaftNetworkV2<Types<R>> for Peer<R> {
                 }
                 let result = response.map(|(result, last)| {
                     if let Ok(Some(matching)) = &result {
-                        peer.pacing.has_stored(node, matching.index);
+                        peer.pacing.record_stored(node, matching.index);
                     }
                     *is_over = !matches!(&result, Ok(matching) if *matching == last);
                     result

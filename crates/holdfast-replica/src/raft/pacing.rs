@@ -54,8 +54,8 @@ impl Pacing {
         }
     }
 
-    /// The member has the log on disk up to `index`.
-    pub(crate) fn has_stored(&self, node: NodeId, index: u64) {
+    /// Records that the member has the log on disk up to `index`.
+    pub(crate) fn record_stored(&self, node: NodeId, index: u64) {
         let mut members = self.lock();
         let Some(stored) = members.stored.get_mut(&node) else { return }; // Learners do not count.
         *stored = index;
@@ -83,7 +83,7 @@ impl Pacing {
     }
 
     fn lock(&self) -> MutexGuard<'_, Members> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }
 
@@ -128,12 +128,12 @@ mod tests {
     #[test]
     fn a_faster_lazy_follower_replaces_an_eager_one() {
         let pacing = pacing(5);
-        (1..=3).for_each(|node| pacing.has_stored(node, if node == 2 { 6 } else { 7 }));
-        pacing.has_stored(5, 6);
+        (1..=3).for_each(|node| pacing.record_stored(node, if node == 2 { 6 } else { 7 }));
+        pacing.record_stored(5, 6);
         assert_eq!(eager(&pacing), [1, 2, 3], "it is not quicker");
-        pacing.has_stored(5, 7);
+        pacing.record_stored(5, 7);
         assert_eq!(eager(&pacing), [1, 3, 5]);
-        pacing.has_stored(2, 8);
+        pacing.record_stored(2, 8);
         assert_eq!(eager(&pacing).len(), 3);
         assert!(is_eager(&pacing, 2));
     }
@@ -141,14 +141,14 @@ mod tests {
     #[test]
     fn a_learner_is_never_eager() {
         let pacing = pacing(3);
-        pacing.has_stored(4, 7);
+        pacing.record_stored(4, 7);
         assert_eq!(eager(&pacing), [1, 2]);
     }
 
     #[test]
     fn membership_changes_keep_an_eager_majority() {
         let pacing = pacing(3);
-        pacing.has_stored(3, 1);
+        pacing.record_stored(3, 1);
         assert!(is_eager(&pacing, 3));
         pacing.set_voters(&BTreeSet::from([2, 3, 4, 5]));
         assert_eq!(eager(&pacing).len(), 3);

@@ -94,7 +94,7 @@ impl<R: Runtime> Consensus<R> {
     /// Lets this node vote and campaign immediately, if `vote` is still its vote. The leader's next message renews the
     /// lease.
     pub(crate) async fn end_lease(&self, vote: VoteOf<R>) {
-        *self.lease_ended.lock().expect("no holder panics") = R::Instant::now();
+        *self.lease_ended.lock().expect("the mutex is not poisoned") = R::Instant::now();
         // A transfer to a node that does not exist ends openraft's lease. It fails only if the core has stopped.
         let _ = self.raft.handle_transfer_leader(TransferLeaderRequest::new(vote, FOUNDER, None)).await;
     }
@@ -107,7 +107,7 @@ impl<R: Runtime> Consensus<R> {
 
     /// Whether the leader appears to be down, or has no majority.
     fn has_leader_failed(&self, ballot: &Ballot<R>) -> bool {
-        let was_ended = ballot.touched <= Some(*self.lease_ended.lock().expect("no holder panics"));
+        let was_ended = ballot.touched <= Some(*self.lease_ended.lock().expect("the mutex is not poisoned"));
         let has_no_majority = self.leadership.faults.has_no_majority(LeaderTerm::of::<R>(&ballot.vote));
         was_ended || has_no_majority || ballot.age() >= self.leadership.lease()
     }

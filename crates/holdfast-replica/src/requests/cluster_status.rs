@@ -96,7 +96,7 @@ pub enum Role {
 impl<R: Runtime> Replica<R> {
     /// Replaces what this node reports about its machine.
     pub fn publish_vitals(&self, vitals: Vitals) {
-        *self.0.reports.vitals.lock().expect("no holder panics") = Some(vitals);
+        *self.0.reports.vitals.lock().expect("the mutex is not poisoned") = Some(vitals);
     }
 
     /// The cluster status. Waits at most half a second for the members' reports.

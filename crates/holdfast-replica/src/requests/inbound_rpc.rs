@@ -186,7 +186,7 @@ impl<R: Runtime> Service<R> {
         if node.is_refused() || self.is_second_leader(leader) {
             return Ok(ChunkReply::Failed("the follower's history contradicts the leader's".into()));
         }
-        let current = self.incoming.lock().expect("no holder panics").take();
+        let current = self.incoming.lock().expect("the mutex is not poisoned").take();
         let mut incoming = match current {
             _ if chunk.number == 0 => {
                 let writer = self.inner.consensus.snapshots.begin(&meta).await?;
@@ -205,7 +205,7 @@ impl<R: Runtime> Service<R> {
         incoming.writer.write_chunk(Bytes::from(chunk.bytes)).await?;
         incoming.next += 1;
         if !chunk.is_last {
-            *self.incoming.lock().expect("no holder panics") = Some(incoming);
+            *self.incoming.lock().expect("the mutex is not poisoned") = Some(incoming);
             return Ok(ChunkReply::Next);
         }
         let snapshot = incoming.writer.finish().await?;
@@ -291,7 +291,8 @@ impl<R: Runtime> PeerService for SharedService<R> {
                         .unwrap_or(MALFORMED)
                 }
                 CallKind::PeerQuery => {
-                    let handlers = service.inner.peer_message_handlers.read().expect("no holder panics");
+                    let handlers =
+                        service.inner.peer_message_handlers.read().expect("the mutex is not poisoned");
                     handlers
                         .iter()
                         .map(|handler| handler(&body))

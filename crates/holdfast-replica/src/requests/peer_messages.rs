@@ -15,7 +15,7 @@ use crate::runtime::env::{CallKind, NodeId, PeerLane, Runtime};
 impl<R: Runtime> Replica<R> {
     /// Adds a handler for requests from other members. A request that no handler recognises gets an empty response.
     pub fn handle_peer_messages(&self, handler: PeerMessageHandler) {
-        self.0.peer_message_handlers.write().expect("no holder panics").push(handler);
+        self.0.peer_message_handlers.write().expect("the mutex is not poisoned").push(handler);
     }
 
     /// The cluster version that this node has applied. All members understand its messages.

@@ -89,9 +89,10 @@ impl<R: Runtime> Replica<R> {
 
     /// Estimates the remaining lease in thousandths of its TTL, for metrics. `None` for unknown holds and those of
     /// sessions.
-    pub fn lease_margin(&self, place: &AttemptRef) -> Option<u64> {
+    pub fn lease_margin(&self, attempt_ref: &AttemptRef) -> Option<u64> {
         let now = self.estimated_now();
-        let (left_ms, ttl) = self.0.consensus.machine.read(|state| state.table.lease_left(place, now))?;
+        let (left_ms, ttl) =
+            self.0.consensus.machine.read(|state| state.table.lease_left(attempt_ref, now))?;
         Some((left_ms * 1_000 / ttl.ms()).min(1_000))
     }
 
@@ -110,8 +111,8 @@ impl<R: Runtime> Replica<R> {
     }
 
     /// The locks that a multi-lock attempt holds or waits for, according to this node's state.
-    pub fn places_of_many(&self, key: &AttemptKey) -> Vec<AttemptRef> {
-        self.0.consensus.machine.read(|state| state.table.places_of_many(key).unwrap_or_default().to_vec())
+    pub fn parts_of_many(&self, key: &AttemptKey) -> Vec<AttemptRef> {
+        self.0.consensus.machine.read(|state| state.table.parts_of_many(key).unwrap_or_default().to_vec())
     }
 
     /// Runs `look` on the table with the leader's cluster time. A stale read gets the table's time.

@@ -36,7 +36,7 @@ impl FsyncTimes {
     }
 
     fn times(&self) -> MutexGuard<'_, [Duration; SAMPLES]> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }
 

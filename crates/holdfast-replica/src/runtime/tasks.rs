@@ -93,7 +93,7 @@ impl<R: Runtime> Tasks<R> {
                 resume_unwind(panic);
             }
         });
-        self.handles.lock().expect("no holder panics").push(handle);
+        self.handles.lock().expect("the mutex is not poisoned").push(handle);
     }
 
     /// Resolves with the reason when a task panics or ends early.
@@ -110,7 +110,7 @@ impl<R: Runtime> Tasks<R> {
     pub(crate) async fn close(&self) {
         self.closing.set(true);
         loop {
-            let handle = self.handles.lock().expect("no holder panics").pop();
+            let handle = self.handles.lock().expect("the mutex is not poisoned").pop();
             match handle {
                 Some(handle) => drop(handle.await), // A task that has panicked has ended as well.
                 None => return,

@@ -54,7 +54,7 @@ impl HistoryStore {
     }
 
     fn with_archive<T>(&self, act: impl FnOnce(&mut Archive) -> T) -> T {
-        let mut archive = self.archive.lock().expect("no holder panics");
+        let mut archive = self.archive.lock().expect("the mutex is not poisoned");
         act(archive.get_or_insert_with(|| Archive::load(self.node_store.clone())))
     }
 }

@@ -297,7 +297,7 @@ impl Log {
     }
 
     fn core(&self) -> MutexGuard<'_, Core> {
-        self.0.core.lock().expect("no holder panics")
+        self.0.core.lock().expect("the mutex is not poisoned")
     }
 
     fn durable_seq(&self) -> u64 {

@@ -153,7 +153,7 @@ impl SnapshotFiles {
     }
 
     fn verified(&self) -> MutexGuard<'_, Vec<SnapshotFile>> {
-        self.0.verified.lock().expect("no holder panics")
+        self.0.verified.lock().expect("the mutex is not poisoned")
     }
 }
 

@@ -107,10 +107,10 @@ impl Service<Request> for RouteService {
             if let Some(code) = summary.code {
                 call.context.refuse(route.operation, code);
             }
-            observed.responded(summary.code, summary.took);
-            app.log.responded(&summary);
+            observed.record_response(summary.code, summary.took);
+            app.log.record_response(&summary);
             if let Some((traces, parent)) = app.traces.as_ref().zip(parent) {
-                traces.responded(&summary, call.context.id(), &parent);
+                traces.record_response(&summary, call.context.id(), &parent);
             }
             let response = response.map(|body| match body.size_hint().exact() {
                 Some(_) => Body::new(body),

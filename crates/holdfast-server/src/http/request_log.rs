@@ -34,8 +34,8 @@ impl RequestLog {
         Self { slow, suppressed: AtomicU64::new(0), window }
     }
 
-    pub(super) fn responded(&self, responded: &RequestSummary<'_>) {
-        let RequestSummary { method, route, code, took, steps, .. } = *responded;
+    pub(super) fn record_response(&self, summary: &RequestSummary<'_>) {
+        let RequestSummary { method, route, code, took, steps, .. } = *summary;
         let route = route.unwrap_or("none");
         let status = code.map_or(200, ErrorCode::status);
         let code_text = code.map_or("ok", ErrorCode::as_str);
@@ -61,7 +61,7 @@ impl RequestLog {
                 );
             }
         } else {
-            let name = responded.name;
+            let name = summary.name;
             tracing::debug!(method, route, name, status, code = code_text, took_ms, waited_ms, "request");
         }
         self.log_suppressed(Instant::now());

@@ -104,7 +104,7 @@ pub(crate) struct RequestCounter<'a> {
 
 impl RequestCounter<'_> {
     /// Counts the response. No code means success.
-    pub(crate) fn responded(mut self, code: Option<ErrorCode>, took: Duration) {
+    pub(crate) fn record_response(mut self, code: Option<ErrorCode>, took: Duration) {
         self.has_response = true;
         self.route.responses[code.map_or(0, |code| code as usize + 1)].fetch_add(1, Relaxed);
         let seconds = took.as_secs_f64();
@@ -167,9 +167,9 @@ mod tests {
             metrics
                 .route(Some("/v1/locks/{name}/acquire"))
                 .begin()
-                .responded(Some(code), Duration::from_millis(3));
+                .record_response(Some(code), Duration::from_millis(3));
         }
-        metrics.route(None).begin().responded(Some(ErrorCode::NotFound), Duration::ZERO);
+        metrics.route(None).begin().record_response(Some(ErrorCode::NotFound), Duration::ZERO);
         let text = text_of(metrics);
         let all = format!(
             "holdfast_http_request_duration_seconds_bucket{{route=\"/v1/locks/{{name}}/acquire\",le=\"0.005\"}} {}\n",

@@ -78,7 +78,7 @@ pub(crate) struct AcquireCounter {
 
 impl AcquireCounter {
     /// Records the outcome. `None` means that the lock was granted.
-    pub(crate) fn responded(mut self, code: Option<ErrorCode>) {
+    pub(crate) fn record_response(mut self, code: Option<ErrorCode>) {
         self.outcome = code.map_or(GRANTED, of_code);
     }
 }
@@ -186,11 +186,11 @@ mod tests {
     #[test]
     fn every_outcome_of_an_acquire_is_counted_by_group() {
         let metrics = metrics();
-        metrics.begin_acquire("jobs/1").responded(None);
-        metrics.begin_acquire("jobs/2").responded(Some(ErrorCode::TooLarge));
+        metrics.begin_acquire("jobs/1").record_response(None);
+        metrics.begin_acquire("jobs/2").record_response(Some(ErrorCode::TooLarge));
         drop(metrics.begin_acquire("a \"b\"!"));
         for code in ErrorCode::ALL {
-            metrics.begin_acquire("else").responded(Some(code));
+            metrics.begin_acquire("else").record_response(Some(code));
         }
         let text = text_of(metrics, Vec::new());
         for line in [

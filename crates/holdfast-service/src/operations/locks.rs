@@ -94,9 +94,10 @@ impl Service {
         ttl: Option<Ttl>,
     ) -> ServiceResult<Grant> {
         self.run(context, Operation::Renew, Scope::Lock(lock), || async move {
-            let place = AttemptRef { lock: lock.clone(), key: attempt_key(lock, &token) };
-            let margin = self.replica.lease_margin(&place);
-            let grant = self.replica.propose(Renew { lock: place.lock, key: place.key, ttl }).await?;
+            let attempt_ref = AttemptRef { lock: lock.clone(), key: attempt_key(lock, &token) };
+            let margin = self.replica.lease_margin(&attempt_ref);
+            let grant =
+                self.replica.propose(Renew { lock: attempt_ref.lock, key: attempt_ref.key, ttl }).await?;
             self.lock_metrics.renewed(lock.as_str(), margin);
             Ok(responses::grant(lock, token, &grant))
         })
@@ -156,7 +157,7 @@ fn counted<T>(
 ) -> ServiceResult<T> {
     let code = result.as_ref().err().map(ServiceError::code);
     for counter in counters {
-        counter.responded(code);
+        counter.record_response(code);
     }
     result
 }

@@ -35,7 +35,7 @@ impl Service {
         let names: Arc<[LockName]> = locks.iter().map(|(lock, _)| lock.clone()).collect();
         self.run_acquire(context, Operation::AcquireMany, Scope::Locks(names.clone()), || async move {
             let token = token_or_new(token)?;
-            let items = locks.into_iter().map(|(lock, share)| Item { place: place(lock, &token), share });
+            let items = locks.into_iter().map(|(lock, share)| Item { place: attempt_ref(lock, &token), share });
             let (key, items) = (many_key(&token), lock_list(items, "locks")?);
             let counters: Vec<_> =
                 names.iter().map(|lock| self.lock_metrics.begin_acquire(lock.as_str())).collect();
@@ -82,15 +82,15 @@ impl Service {
         ttl: Option<Ttl>,
     ) -> ServiceResult<ManyGrant> {
         let key = many_key(token);
-        let places = match &named {
-            Some(places) => places.iter().cloned().collect(),
-            None => self.replica.places_of_many(&key),
+        let parts = match &named {
+            Some(parts) => parts.iter().cloned().collect(),
+            None => self.replica.parts_of_many(&key),
         };
-        self.require_hold(context, places.iter().map(|place| &place.lock))?;
-        let margins: Vec<_> = places.iter().map(|place| self.replica.lease_margin(place)).collect();
+        self.require_hold(context, parts.iter().map(|part| &part.lock))?;
+        let margins: Vec<_> = parts.iter().map(|part| self.replica.lease_margin(part)).collect();
         let grant = self.replica.propose(RenewMany { key, named, ttl }).await?;
-        for (place, margin) in places.iter().zip(margins) {
-            self.lock_metrics.renewed(place.lock.as_str(), margin);
+        for (part, margin) in parts.iter().zip(margins) {
+            self.lock_metrics.renewed(part.lock.as_str(), margin);
         }
         Ok(grant)
     }
@@ -145,23 +145,23 @@ fn grant_many(token: Token, grant: &ManyGrant) -> GrantMany {
 }
 
 /// The result of a search as the list of one command; none if it is empty.
-fn to_lock_list(places: Vec<AttemptRef>) -> ServiceResult<Option<LockList<AttemptRef>>> {
-    if places.len() > MANY_MAX {
+fn to_lock_list(parts: Vec<AttemptRef>) -> ServiceResult<Option<LockList<AttemptRef>>> {
+    if parts.len() > MANY_MAX {
         let why = format!(
             "is required: the token has {} locks, and the limit per request is {MANY_MAX}",
-            places.len()
+            parts.len()
         );
         return Err(InvalidArgument::new("names", why).into());
     }
-    Ok(LockList::new(places).ok())
+    Ok(LockList::new(parts).ok())
 }
 
 fn named(names: Option<Vec<LockName>>, token: &Token) -> Result<Option<LockList<AttemptRef>>, ServiceError> {
-    let places = |names: Vec<_>| lock_list(names.into_iter().map(|name| place(name, token)), "names");
-    names.map(places).transpose()
+    let parts = |names: Vec<_>| lock_list(names.into_iter().map(|name| attempt_ref(name, token)), "names");
+    names.map(parts).transpose()
 }
 
-fn place(lock: LockName, token: &Token) -> AttemptRef {
+fn attempt_ref(lock: LockName, token: &Token) -> AttemptRef {
     AttemptRef { key: attempt_key(&lock, token), lock }
 }
 

@@ -184,13 +184,13 @@ impl WaitReporter {
             WaitNotice::Waiting { .. } => {}
             WaitNotice::NotGranted { lock, holder } => {
                 let held = (lock, print::held_by(&holder));
-                *self.blocked_by.lock().expect("nothing panics while it holds this") = Some(held);
+                *self.blocked_by.lock().expect("the mutex is not poisoned") = Some(held);
             }
         }
     }
 
     fn holder(&self) -> Option<(String, String)> {
-        self.blocked_by.lock().expect("nothing panics while it holds this").take()
+        self.blocked_by.lock().expect("the mutex is not poisoned").take()
     }
 }
 

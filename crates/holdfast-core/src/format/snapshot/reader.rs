@@ -79,7 +79,7 @@ impl SnapshotReader {
             Record::EndedSession(id, ended) => drop(body.ended_sessions.insert(id, ended)),
             Record::Event(event) => self.take_event(event),
             Record::EventWithSlots(event, slots) => self.take_event(Event { slots, ..event }),
-            Record::ReopensSince(unix_ms) => body.reopens_since = Some(unix_ms),
+            Record::FenceAdvanceSince(unix_ms) => body.fence_advance_since_ms = Some(unix_ms),
             Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
             Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
             Record::Key(key, entry) => self.take_key(&key, entry, EntryExtras::default())?,

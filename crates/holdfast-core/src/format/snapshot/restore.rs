@@ -41,7 +41,7 @@ pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<Lock
             upstream: body.upstream,
             originals: body.originals,
             wall_clock: header.wall_clock,
-            reopens_since: body.reopens_since,
+            fence_advance_since_ms: body.fence_advance_since_ms,
         },
         counters: Counters { fence: header.fence, ticket: header.ticket, seq: header.seq },
         locks: body.locks,

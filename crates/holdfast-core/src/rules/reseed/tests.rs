@@ -91,7 +91,8 @@ fn through_bytes(table: &LockTable) -> LockTable {
 fn undone(mut new: LockTable, old: &LockTable) -> LockTable {
     (new.cluster.id, new.counters.fence, new.counters.ticket, new.counters.seq) =
         (old.cluster.id, old.counters.fence, old.counters.ticket, old.counters.seq);
-    (new.cluster.nodes, new.cluster.reopens_since) = (old.cluster.nodes.clone(), old.cluster.reopens_since);
+    (new.cluster.nodes, new.cluster.fence_advance_since_ms) =
+        (old.cluster.nodes.clone(), old.cluster.fence_advance_since_ms);
     let shifted = new.history.kept().iter().zip(old.history.kept());
     shifted.for_each(|(new, old)| assert_eq!((new.seq, &new.what), (old.seq + JUMP, &old.what)));
     assert_eq!(new.history.kept().len(), old.history.kept().len());

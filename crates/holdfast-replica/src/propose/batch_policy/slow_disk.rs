@@ -32,7 +32,7 @@ impl SlowDisk {
     }
 
     fn waits(&self) -> MutexGuard<'_, [Duration; SAMPLES]> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }
 

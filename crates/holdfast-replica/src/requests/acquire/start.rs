@@ -45,8 +45,8 @@ pub(crate) async fn start_one<R: Runtime>(
 ) -> Result<AcquireState, CallFailure> {
     inner.check_serving()?;
     inner.check_may_add_state()?;
-    let place = AttemptRef { lock: attempt.lock.clone(), key: attempt.key };
-    let (call, notices) = AcquireCall::begin(inner, place, attempt.wait);
+    let attempt_ref = AttemptRef { lock: attempt.lock.clone(), key: attempt.key };
+    let (call, notices) = AcquireCall::begin(inner, attempt_ref, attempt.wait);
     let op = command_of(attempt, &call);
     start(call, &op, notices, OneLock).await
 }

@@ -57,7 +57,7 @@ impl KeyQueues {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queues> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }
 

@@ -37,7 +37,7 @@ impl KeyCalls {
     }
 
     fn awaited(&self) -> MutexGuard<'_, BTreeSet<u64>> {
-        self.awaited.lock().expect("no holder panics")
+        self.awaited.lock().expect("the mutex is not poisoned")
     }
 }
 

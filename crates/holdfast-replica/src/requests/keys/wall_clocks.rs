@@ -89,7 +89,7 @@ impl<R: Runtime> Components<R> {
         if table.version() < ClusterVersion::QUORUM_TIME {
             return false;
         }
-        let checked_ms = *self.wall_clock_check.ahead_ms.lock().expect("no holder panics");
+        let checked_ms = *self.wall_clock_check.ahead_ms.lock().expect("the mutex is not poisoned");
         let Some((epoch, checked_ms)) = table.key_epoch().zip(checked_ms) else { return true };
         let ahead_ms = self.wall_clock_ms() - (epoch.target() + now.0).cast_signed();
         (ahead_ms - checked_ms).abs() > TOLERANCE_MS
@@ -126,7 +126,7 @@ impl<R: Runtime> Components<R> {
         }
         // This uses the reading from the start, so a jump during this check triggers another one.
         let ahead_ms = asked_ms + own.at_least - now_ms - unix_ms.cast_signed();
-        *check.ahead_ms.lock().expect("no holder panics") = Some(ahead_ms);
+        *check.ahead_ms.lock().expect("the mutex is not poisoned") = Some(ahead_ms);
         check.count.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }

@@ -164,7 +164,7 @@ impl MemoryDisk {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().expect("no holder panics")
+        self.inner.lock().expect("the mutex is not poisoned")
     }
 }
 

@@ -80,7 +80,7 @@ impl DiskStats {
 
     /// The median time of the last fsyncs. Unlike the average, it ignores a single stall, and falls to zero at an idle node.
     pub fn median_sync_time(&self) -> Duration {
-        let last = *self.last_syncs.lock().expect("no holder panics");
+        let last = *self.last_syncs.lock().expect("the mutex is not poisoned");
         let recent = last.map(|sync| sync.filter(|(ended, _)| ended.elapsed() < SAMPLE_AGE_MAX));
         let mut times = recent.map(|sync| sync.map_or(Duration::ZERO, |(_, took)| took));
         times.sort_unstable();
@@ -89,7 +89,7 @@ impl DiskStats {
 
     /// How long the lane has waited for the operating system, if it hangs.
     pub fn hang(&self) -> Option<Duration> {
-        let since = (*self.busy_since.lock().expect("no holder panics"))?;
+        let since = (*self.busy_since.lock().expect("the mutex is not poisoned"))?;
         Some(since.elapsed()).filter(|span| *span >= HANGS_AFTER)
     }
 
@@ -100,7 +100,7 @@ impl DiskStats {
 
     /// A temporary condition that blocks a lane.
     pub fn stuck(&self) -> Option<Stuck> {
-        *self.stuck.lock().expect("no holder panics")
+        *self.stuck.lock().expect("the mutex is not poisoned")
     }
 
     /// The error message, if the data directory or one of its files was moved or removed.
@@ -115,11 +115,11 @@ impl DiskStats {
 
     /// Returns the previous condition.
     pub(super) fn set_stuck(&self, stuck: Option<Stuck>) -> Option<Stuck> {
-        std::mem::replace(&mut *self.stuck.lock().expect("no holder panics"), stuck)
+        std::mem::replace(&mut *self.stuck.lock().expect("the mutex is not poisoned"), stuck)
     }
 
     pub(super) fn set_busy_since(&self, since: Option<Instant>) {
-        *self.busy_since.lock().expect("no holder panics") = since;
+        *self.busy_since.lock().expect("the mutex is not poisoned") = since;
     }
 
     pub(super) fn appended(&self, bytes: u64) {
@@ -134,7 +134,7 @@ impl DiskStats {
         let before = self.recent_micros.load(Ordering::Relaxed);
         let lately = before - before / WEIGHT + micros / WEIGHT;
         self.recent_micros.store(lately, Ordering::Relaxed);
-        let mut last = self.last_syncs.lock().expect("no holder panics");
+        let mut last = self.last_syncs.lock().expect("the mutex is not poisoned");
         last.rotate_right(1);
         last[0] = Some((Instant::now(), took));
     }

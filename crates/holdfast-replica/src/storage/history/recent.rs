@@ -19,7 +19,7 @@ impl RecentEvents {
         Self {
             events: table.event_history(),
             version: table.version(),
-            has_final_numbers: table.reopens_since().is_none(),
+            has_final_numbers: table.fence_advance_since_ms().is_none(),
             wall_clock: table.wall_clock_samples(),
         }
     }

@@ -38,6 +38,6 @@ impl Removal {
     }
 
     fn waiting(&self) -> MutexGuard<'_, Vec<String>> {
-        self.0.lock().expect("no holder panics")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }

@@ -88,7 +88,7 @@ impl MarkFile {
     pub(super) fn close(&self) {
         self.shared.state().is_closing = true;
         self.shared.changed.notify_one();
-        if let Some(thread) = self.thread.lock().expect("no holder panics").take() {
+        if let Some(thread) = self.thread.lock().expect("the mutex is not poisoned").take() {
             let _ = thread.join();
         }
     }
@@ -102,13 +102,13 @@ impl Drop for MarkFile {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder panics")
+        self.state.lock().expect("the mutex is not poisoned")
     }
 
     /// Waits for the next write. Returns `None` once the store is closed.
     fn next(&self) -> Option<HighWaterMark> {
         let waited = self.changed.wait_while(self.state(), |state| state.is_written && !state.is_closing);
-        let mut state = waited.expect("no holder panics");
+        let mut state = waited.expect("the mutex is not poisoned");
         let is_written = std::mem::replace(&mut state.is_written, true);
         state.newest.clone().filter(|_| !is_written)
     }
@@ -116,7 +116,7 @@ impl Shared {
     /// Waits until the next write is due, or the store is being closed.
     fn pause(&self) {
         let waited = self.changed.wait_timeout_while(self.state(), PAUSE, |state| !state.is_closing);
-        drop(waited.expect("no holder panics"));
+        drop(waited.expect("the mutex is not poisoned"));
     }
 }
 

@@ -22,11 +22,11 @@ impl MemoryNodeStore {
     }
 
     fn catalog(&self) -> MutexGuard<'_, Catalog> {
-        self.catalog.lock().expect("no holder panics")
+        self.catalog.lock().expect("the mutex is not poisoned")
     }
 
     fn history(&self) -> MutexGuard<'_, BTreeMap<u64, Bytes>> {
-        self.history.lock().expect("no holder panics")
+        self.history.lock().expect("the mutex is not poisoned")
     }
 }
 

@@ -174,7 +174,7 @@ impl NodeStore for SledNodeStore {
         self.mark.close();
         self.shared.state().closing = true;
         self.shared.changed.notify_one();
-        if let Some(thread) = self.thread.lock().expect("no holder panics").take() {
+        if let Some(thread) = self.thread.lock().expect("the mutex is not poisoned").take() {
             // The thread catches and reports sled's panics itself.
             let _ = thread.join();
             // The service user could not open files that root owns.
@@ -193,7 +193,7 @@ impl Drop for SledNodeStore {
 
 impl Shared {
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no holder panics")
+        self.state.lock().expect("the mutex is not poisoned")
     }
 
     /// Waits for the next write. Returns `None` once the store is closed.
@@ -201,7 +201,7 @@ impl Shared {
         let mut state = self
             .changed
             .wait_while(self.state(), |state| !state.has_work() && !state.closing)
-            .expect("no holder panics");
+            .expect("the mutex is not poisoned");
         if !state.has_work() {
             return None;
         }
@@ -228,7 +228,7 @@ impl Shared {
     /// Sleeps, unless the store closes.
     pub(super) fn pause(&self, pause: Duration) {
         let waited = self.changed.wait_timeout_while(self.state(), pause, |state| !state.closing);
-        drop(waited.expect("no holder panics"));
+        drop(waited.expect("the mutex is not poisoned"));
     }
 }
 

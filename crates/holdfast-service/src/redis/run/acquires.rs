@@ -90,7 +90,10 @@ impl RedisService {
     /// Records the lock attempts of a job's final run.
     pub(super) fn count_acquires(&self, acquires: AcquireCounts, caller: &RedisCaller) {
         let count = |key: &Key, code| {
-            self.service.lock_metrics.begin_acquire(key.lock_name().unwrap_or_default()).responded(code);
+            self.service
+                .lock_metrics
+                .begin_acquire(key.lock_name().unwrap_or_default())
+                .record_response(code);
         };
         let RedisCaller { owner, connection, .. } = caller;
         let clients = &self.service.redis_clients;

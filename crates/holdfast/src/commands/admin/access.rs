@@ -12,7 +12,7 @@ use holdfast_access::{
 use holdfast_client::Answer;
 use holdfast_client::api::{AccessApplied, AccessText, parse_lock_name};
 
-use crate::api::{ClientArgs, OutputArgs, client, response};
+use crate::api::{ClientArgs, OutputArgs, call_and_print, client};
 use crate::output;
 use crate::output::exit::{Failure, OTHER, note};
 use crate::process::runtime;
@@ -152,7 +152,7 @@ fn apply(args: &ApplyAccessArgs) -> Result<(), Failure> {
         old.as_ref().map(|old| changed_defaults(&args.client, old.as_ref(), &policy)).unwrap_or_default();
     let changes = lines(&defaults) + &lines(&holdfast_access::diff(old.flatten().as_ref(), &policy));
     let client = client(&args.client)?;
-    response(client.apply_access(&text, replaces), &args.output, |applied: &AccessApplied| {
+    call_and_print(client.apply_access(&text, replaces), &args.output, |applied: &AccessApplied| {
         let mut report = match is_unchanged {
             true => format!("revision {} already has this policy", applied.revision),
             false => format!("{changes}revision {} replaces revision {replaces}", applied.revision),

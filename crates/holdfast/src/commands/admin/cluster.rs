@@ -110,7 +110,7 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
     };
     match args.check && !args.output.json {
         true => drop(runtime::for_client()?.block_on(asked).map_err(|error| Failure::of_call(&error))?),
-        false => api::response(asked, &args.output, print::cluster)?,
+        false => api::call_and_print(asked, &args.output, print::cluster)?,
     }
     let (cluster, details) = seen.expect("an answer was printed");
     health_result(&cluster, args.check)?;

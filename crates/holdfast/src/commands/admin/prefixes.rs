@@ -83,7 +83,9 @@ fn prefix(text: &str) -> Result<Prefix, String> {
 pub(crate) fn run(command: PrefixesCommand) -> Result<(), Failure> {
     runtime::for_client()?.block_on(async {
         match command {
-            PrefixesCommand::Show(args) => show(&responded(client(&args.client)?.prefixes("").await)?, &args),
+            PrefixesCommand::Show(args) => {
+                show(&or_failure(client(&args.client)?.prefixes("").await)?, &args)
+            }
             PrefixesCommand::Set(args) => set(&args).await,
             PrefixesCommand::Add(args) => add(&args).await,
             PrefixesCommand::Remove(args) => remove(&args).await,
@@ -133,7 +135,7 @@ async fn remove(args: &RemovePrefixArgs) -> Result<(), Failure> {
     change(&client, 0, give_up).await?;
     let mut has_told = false;
     loop {
-        let state = responded(client.prefixes(prefix.as_str()).await)?;
+        let state = or_failure(client.prefixes(prefix.as_str()).await)?;
         let current = prefixes_of(&state)?;
         if without_prefix(current.clone())? != current {
             return Err(Failure::other(format!(
@@ -167,11 +169,11 @@ async fn change(
     fences_above: u64,
     edit: impl FnOnce(Prefixes) -> Result<Prefixes, Failure>,
 ) -> Result<Answer<ClusterPrefixes>, Failure> {
-    let current = responded(client.prefixes("").await)?;
+    let current = or_failure(client.prefixes("").await)?;
     let wanted = edit(prefixes_of(&current)?)?;
     let written = |ownership| wanted.listed(ownership).map(Prefix::to_string).collect();
     let (own, except) = (written(Ownership::Own), written(Ownership::Foreign));
-    responded(
+    or_failure(
         client
             .set_prefixes(&SetPrefixesRequest { own, except, replaces: current.revision, fences_above })
             .await,
@@ -201,7 +203,7 @@ fn locks(state: &ClusterPrefixes) -> String {
     names.join(", ")
 }
 
-fn responded<T>(result: Result<T, CallError>) -> Result<T, Failure> {
+fn or_failure<T>(result: Result<T, CallError>) -> Result<T, Failure> {
     result.map_err(|error| Failure::of_call(&error))
 }
 

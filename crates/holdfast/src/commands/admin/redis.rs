@@ -10,7 +10,7 @@ use holdfast_api::upstream::{
 };
 use holdfast_client::{Answer, CallError, Client};
 
-use crate::api::{self, ClientArgs, OutputArgs, client, response};
+use crate::api::{self, ClientArgs, OutputArgs, call_and_print, client};
 use crate::output::exit::{Failure, UNREACHABLE, note};
 use crate::output::{duration, print};
 use crate::process::runtime;
@@ -83,9 +83,11 @@ enum Missing {
 
 pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
     match command {
-        RedisCommand::Status(args) => response(client(&args.client)?.redis_status(), &args.output, status),
+        RedisCommand::Status(args) => {
+            call_and_print(client(&args.client)?.redis_status(), &args.output, status)
+        }
         RedisCommand::Forget(args) => {
-            response(client(&args.client)?.forget_redis_traffic(), &args.output, status)
+            call_and_print(client(&args.client)?.forget_redis_traffic(), &args.output, status)
         }
         RedisCommand::TakeOver(TakeOverArgs { patterns, databases, dry_run, observe, common }) => {
             let databases = (!databases.is_empty()).then_some(databases).into();

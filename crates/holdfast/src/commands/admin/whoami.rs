@@ -3,7 +3,7 @@
 use clap::Args;
 use holdfast_api::latest::WhoAmI;
 
-use crate::api::{ClientArgs, OutputArgs, client, response};
+use crate::api::{ClientArgs, OutputArgs, call_and_print, client};
 use crate::output::exit::Failure;
 use crate::output::print;
 
@@ -16,7 +16,7 @@ pub(crate) struct WhoamiArgs {
 }
 
 pub(crate) fn run(args: &WhoamiArgs) -> Result<(), Failure> {
-    response(client(&args.client)?.whoami(), &args.output, text)
+    call_and_print(client(&args.client)?.whoami(), &args.output, text)
 }
 
 fn text(who: &WhoAmI) -> String {

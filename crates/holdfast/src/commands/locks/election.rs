@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::hold::ReleaseArgs;
 use super::inspect::GetArgs;
-use crate::api::{ClientArgs, OutputArgs, client, consistency, read, required_token, response};
+use crate::api::{ClientArgs, OutputArgs, call_and_print, client, consistency, read, required_token};
 use crate::output::exit::Failure;
 use crate::output::print;
 
@@ -78,22 +78,22 @@ fn get(args: &GetArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
         client.get_after(&args.name, args.since, wait).await?;
         election.await
     };
-    response(after_change, &args.output, print::election)
+    call_and_print(after_change, &args.output, print::election)
 }
 
 fn proclaim(args: ProclaimArgs) -> Result<(), Failure> {
     let (client, token, value) = (client(&args.client)?, required_token(args.token)?, value(&args.value)?);
-    response(client.proclaim(&args.name, &token, &value), &args.output, print::proclaimed)
+    call_and_print(client.proclaim(&args.name, &token, &value), &args.output, print::proclaimed)
 }
 
 fn resign(args: ReleaseArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
-    response(client.resign(&args.name, &token), &args.output, print::resigned)
+    call_and_print(client.resign(&args.name, &token), &args.output, print::resigned)
 }
 
 fn hand_over(args: HandOverArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
-    response(client.hand_over(&args.name, &token, &args.to), &args.output, print::handed_over)
+    call_and_print(client.hand_over(&args.name, &token, &args.to), &args.output, print::handed_over)
 }
 
 /// Parses a leader's value.

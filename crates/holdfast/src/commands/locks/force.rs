@@ -4,7 +4,7 @@ use clap::Args;
 use holdfast_api::latest::{ForceLeft, ForceReleased};
 
 use super::options::parse_limit;
-use crate::api::{ClientArgs, OutputArgs, client, response};
+use crate::api::{ClientArgs, OutputArgs, call_and_print, client};
 use crate::output::exit::Failure;
 use crate::output::print;
 
@@ -80,7 +80,7 @@ pub(super) fn default_operator() -> String {
 pub(crate) fn force_release(args: ForceReleaseArgs) -> Result<(), Failure> {
     let (client, by) = (client(&args.client)?, args.intervention.by());
     let call = client.force_release(&args.name, args.fence, Some(&by), &args.intervention.reason);
-    response(call, &args.output, |forced: &ForceReleased| {
+    call_and_print(call, &args.output, |forced: &ForceReleased| {
         format!(
             "revoked the hold on {} with fence {}; the holder will find out when it next renews or releases",
             forced.name, forced.fence
@@ -91,7 +91,7 @@ pub(crate) fn force_release(args: ForceReleaseArgs) -> Result<(), Failure> {
 pub(crate) fn force_leave(args: ForceLeaveArgs) -> Result<(), Failure> {
     let (client, by) = (client(&args.client)?, args.intervention.by());
     let call = client.force_leave(&args.name, &args.owner, Some(&by), &args.intervention.reason);
-    response(call, &args.output, |left: &ForceLeft| match left.left {
+    call_and_print(call, &args.output, |left: &ForceLeft| match left.left {
         0 => format!("{} is no longer waiting for {}", left.owner, left.name),
         1 => format!("removed 1 waiter of {} from the queue of {}", left.owner, left.name),
         many => format!("removed {many} waiters of {} from the queue of {}", left.owner, left.name),
@@ -100,5 +100,5 @@ pub(crate) fn force_leave(args: ForceLeaveArgs) -> Result<(), Failure> {
 
 pub(crate) fn limit(args: LimitArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    response(client.set_limit(&args.name, args.limit), &args.output, print::limit)
+    call_and_print(client.set_limit(&args.name, args.limit), &args.output, print::limit)
 }

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::options::{HoldOptionArgs, ShareArgs, WaitArgs};
 use super::session;
-use crate::api::{ClientArgs, OutputArgs, call, client, given, required_token, response, token};
+use crate::api::{ClientArgs, OutputArgs, call, call_and_print, client, given, required_token, token};
 use crate::output::exit::{Failure, already_done, wait_advice};
 use crate::output::{duration, print};
 
@@ -170,14 +170,14 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
 
 pub(crate) fn renew(args: RenewArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
-    response(client.renew(&args.name, &token, args.ttl), &args.output, print::renewed)
+    call_and_print(client.renew(&args.name, &token, args.ttl), &args.output, print::renewed)
 }
 
 pub(crate) fn release(args: ReleaseArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
     match args.done {
-        true => response(client.release_done(&args.name, &token), &args.output, print::released_done),
-        false => response(client.release(&args.name, &token), &args.output, print::released),
+        true => call_and_print(client.release_done(&args.name, &token), &args.output, print::released_done),
+        false => call_and_print(client.release(&args.name, &token), &args.output, print::released),
     }
 }
 

@@ -7,8 +7,8 @@ use clap::{ArgMatches, Args};
 use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
 
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, client, consistency, note_if_stale, parse_list_limit, read,
-    required_token, response,
+    ClientArgs, OutputArgs, ReadArgs, call_and_print, client, consistency, note_if_stale, parse_list_limit,
+    read, required_token,
 };
 use crate::output::exit::{Failure, LOST};
 use crate::output::{duration, print};
@@ -104,14 +104,16 @@ pub(crate) struct WhyArgs {
 pub(crate) fn get(args: GetArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let client = client(&args.client)?;
     match args.wait(matches)? {
-        Some(wait) => response(client.get_after(&args.name, args.since, wait), &args.output, print::lock),
+        Some(wait) => {
+            call_and_print(client.get_after(&args.name, args.since, wait), &args.output, print::lock)
+        }
         None => read(client.get(&args.name, consistency(&args.read)), &args.output, print::lock),
     }
 }
 
 pub(crate) fn attempt(args: AttemptArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
-    response(client.look_up(&args.name, &token), &args.output, attempt_text)
+    call_and_print(client.look_up(&args.name, &token), &args.output, attempt_text)
 }
 
 fn attempt_text(status: &AttemptStatus) -> String {
@@ -144,7 +146,7 @@ pub(crate) fn check_fence(args: CheckFenceArgs) -> Result<(), Failure> {
         is_current = response.current;
         Ok(response)
     };
-    response(check, &args.output, fence_text)?;
+    call_and_print(check, &args.output, fence_text)?;
     if is_current { Ok(()) } else { Err(Failure::new(LOST, "no current hold has this fence")) }
 }
 
@@ -168,7 +170,7 @@ pub(crate) fn history(args: HistoryArgs) -> Result<(), Failure> {
         ("limit", args.limit.map(|limit| limit.to_string())),
         ("before", args.before.map(|fence| fence.to_string())),
     ];
-    response(
+    call_and_print(
         client.read::<PastHolds>("/v1/locks/-/history", &query, consistency(&args.read)),
         &args.output,
         history_text,
@@ -204,5 +206,9 @@ pub(crate) fn why(args: WhyArgs) -> Result<(), Failure> {
         return read(client.why(&args.name), &args.output, print::why);
     }
     let query = [("name", Some(args.name))];
-    response(client.read::<Why>("/v1/locks/-/why", &query, consistency(&args.read)), &args.output, print::why)
+    call_and_print(
+        client.read::<Why>("/v1/locks/-/why", &query, consistency(&args.read)),
+        &args.output,
+        print::why,
+    )
 }

@@ -8,7 +8,7 @@ use holdfast_client::{Acquire, Share};
 
 use super::hold::own_token;
 use super::options::WaitArgs;
-use crate::api::{ClientArgs, OutputArgs, client, given, required_token, response};
+use crate::api::{ClientArgs, OutputArgs, call_and_print, client, given, required_token};
 use crate::output::exit::Failure;
 use crate::output::{duration, print};
 
@@ -78,19 +78,19 @@ pub(crate) fn acquire(args: AcquireManyArgs, matches: Option<&ArgMatches>) -> Re
     };
     let share = if args.shared { Share::Shared } else { Share::Exclusive };
     let locks: Vec<_> = args.names.iter().map(|name| (name.as_str(), share)).collect();
-    response(client(&args.client)?.acquire_many(&locks, &acquire), &args.output, print::grant_many)
+    call_and_print(client(&args.client)?.acquire_many(&locks, &acquire), &args.output, print::grant_many)
 }
 
 pub(crate) fn renew(args: RenewManyArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
     let named = named(&args.names);
-    response(client.renew_many(&token, named.as_deref(), args.ttl), &args.output, print::renewed_many)
+    call_and_print(client.renew_many(&token, named.as_deref(), args.ttl), &args.output, print::renewed_many)
 }
 
 pub(crate) fn release(args: ReleaseManyArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
     let named = named(&args.names);
-    response(client.release_many(&token, named.as_deref()), &args.output, print::released_many)
+    call_and_print(client.release_many(&token, named.as_deref()), &args.output, print::released_many)
 }
 
 fn named(names: &[String]) -> Option<Vec<&str>> {

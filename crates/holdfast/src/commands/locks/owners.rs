@@ -8,7 +8,7 @@ use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHoldStatus, OwnerRelease
 use holdfast_client::{Answer, CallError, Client};
 
 use super::force::InterventionArgs;
-use crate::api::{ClientArgs, OutputArgs, client, given, response};
+use crate::api::{ClientArgs, OutputArgs, call_and_print, client, given};
 use crate::output::duration;
 use crate::output::exit::{DENIED, Failure, note};
 use crate::output::print::{row, table};
@@ -52,7 +52,7 @@ pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failur
     let warning = if is_copied { format!("\nwarning: {COPIED_WARNING}") } else { String::new() };
     if args.dry_run {
         let text = |found: &OwnerStatus| preview(found) + &warning;
-        return response(client.holds_of(&args.owner, prefix.as_deref()), &args.output, text);
+        return call_and_print(client.holds_of(&args.owner, prefix.as_deref()), &args.output, text);
     }
     let request = ForceReleaseAllRequest {
         owner: args.owner.clone(),
@@ -63,7 +63,7 @@ pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failur
     };
     let mut skipped = 0;
     let ending = async { end_all(&client, request).await.inspect(|ended| skipped = ended.skipped) };
-    response(ending, &args.output, |ended: &OwnerReleased| match (ended.released, ended.left) {
+    call_and_print(ending, &args.output, |ended: &OwnerReleased| match (ended.released, ended.left) {
         (0, 0) => format!("no holds or waits of {} were ended", args.owner),
         (holds, waits) => {
             let ended = holds_and_waits(holds, waits);

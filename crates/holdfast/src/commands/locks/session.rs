@@ -8,7 +8,7 @@ use holdfast_client::{SessionPage, SessionRef, fresh_token};
 
 use super::force::InterventionArgs;
 use crate::api::{
-    ClientArgs, OutputArgs, ReadArgs, client, consistency, given, parse_list_limit, read, response,
+    ClientArgs, OutputArgs, ReadArgs, call_and_print, client, consistency, given, parse_list_limit, read,
 };
 use crate::output::exit::{Failure, STATUSES_HELP};
 use crate::output::{duration, print};
@@ -133,23 +133,23 @@ pub(crate) fn run(command: SessionCommand) -> Result<(), Failure> {
 fn open(args: OpenSessionArgs) -> Result<(), Failure> {
     let client = client(&args.client)?;
     let token = token(args.token.session_token)?.unwrap_or_else(fresh_token);
-    response(client.open_session(&token, given(args.owner), args.ttl), &args.output, print::session)
+    call_and_print(client.open_session(&token, given(args.owner), args.ttl), &args.output, print::session)
 }
 
 fn renew(args: KnownSessionArgs) -> Result<(), Failure> {
     let (client, session) = (client(&args.client)?, known(args.id, args.token)?);
-    response(client.renew_session(&session), &args.output, print::renewed_session)
+    call_and_print(client.renew_session(&session), &args.output, print::renewed_session)
 }
 
 fn end(args: KnownSessionArgs) -> Result<(), Failure> {
     let (client, session) = (client(&args.client)?, known(args.id, args.token)?);
-    response(client.end_session(&session), &args.output, print::ended_session)
+    call_and_print(client.end_session(&session), &args.output, print::ended_session)
 }
 
 fn force_end(args: &ForceEndArgs) -> Result<(), Failure> {
     let (client, by) = (client(&args.client)?, args.intervention.by());
     let call = client.force_end_session(&args.id, Some(&by), &args.intervention.reason);
-    response(call, &args.output, print::ended_session)
+    call_and_print(call, &args.output, print::ended_session)
 }
 
 fn get(args: &GetSessionArgs) -> Result<(), Failure> {

@@ -44,6 +44,6 @@ impl Reachability {
     }
 
     fn contacts(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Contact>> {
-        self.0.lock().expect("nothing panics while it holds this")
+        self.0.lock().expect("the mutex is not poisoned")
     }
 }

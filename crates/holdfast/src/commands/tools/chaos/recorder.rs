@@ -98,7 +98,7 @@ impl Recorder {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nothing panics while it holds this")
+        self.state.lock().expect("the mutex is not poisoned")
     }
 }
 
