@@ -59,7 +59,7 @@ impl OldRedis {
     }
 
     async fn take_over(&self, replica: &Replica<SimRuntime>, mut revision: u64) -> Option<()> {
-        let has_record = replica.cluster_version() >= ClusterVersion::FIFTH;
+        let has_record = replica.cluster_version() >= ClusterVersion::MIGRATION_RECORDS;
         let patterns = vec!["*".into()];
         let drain = if has_record {
             Transition::DrainWithRecord { patterns, databases: None }

@@ -50,6 +50,8 @@ impl ClusterVersion {
     pub const REPLICATED_ACTIVITY: Self = Self::THIRD;
     /// An operator can end a session.
     pub const FORCE_END_SESSION: Self = Self::THIRD;
+    /// Every member responds to queries from the service layer of its peers.
+    pub const PEER_QUERIES: Self = Self::THIRD;
 
     /// One log entry processes a bounded number of deadlines.
     pub const BOUNDED_EXPIRY: Self = Self::FOURTH;
@@ -63,9 +65,15 @@ impl ClusterVersion {
     pub const KEY_QUOTAS: Self = Self::FOURTH;
     /// The migration from Redis.
     pub const REDIS_MIGRATION: Self = Self::FOURTH;
+    /// The leader transfers leadership to a voter with a higher priority.
+    pub const LEADER_PRIORITIES: Self = Self::FOURTH;
+    /// Every member responds to queries about its Redis subscriptions.
+    pub const PUBSUB_QUERIES: Self = Self::FOURTH;
 
     /// A migration from Redis records the keys that it copied, where it wrote, and which cluster confirmed it.
     pub const MIGRATION_RECORDS: Self = Self::FIFTH;
+    /// A node records how far back its lock history reaches.
+    pub const HISTORY_HORIZON: Self = Self::FIFTH;
 
     /// The order of grants does not depend on whether a replica has loaded a snapshot.
     pub const CONSISTENT_GRANT_ORDER: Self = Self::SIXTH;

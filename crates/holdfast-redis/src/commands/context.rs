@@ -68,8 +68,8 @@ impl<'a> CommandContext<'a> {
         self.spend(before - work_left).map(|()| result)
     }
 
-    pub(crate) fn is_at_version_4(&self) -> bool {
-        self.draft.version() >= ClusterVersion::FOURTH
+    pub(crate) fn supports(&self, feature: ClusterVersion) -> bool {
+        self.draft.version() >= feature
     }
 
     /// The parts from `first` on, two by two.

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use bytes::Bytes;
+use holdfast_core::ClusterVersion;
 use holdfast_core::keys::{Change, Draft, Expiry, Found, Key, TimeLeft};
 
 use super::context::{Clock, CommandContext, CommandResult, flag, integer, is};
@@ -54,13 +55,13 @@ impl Unit {
             return Ok(Deadline { span_ms: ms, unix_ms: None });
         }
         let now_ms = match call.clock {
-            _ if call.is_at_version_4() => {
+            _ if call.supports(ClusterVersion::ABSOLUTE_EXPIRY) => {
                 call.draft.earlier_clock_ms(wall_clock_ms.cast_unsigned()).cast_signed()
             }
             Clock::Wall => wall_clock_ms,
             Clock::Cluster => call.draft.now_unix_ms().cast_signed(),
         };
-        let unix_ms = u64::try_from(ms).ok().filter(|_| call.is_at_version_4());
+        let unix_ms = u64::try_from(ms).ok().filter(|_| call.supports(ClusterVersion::ABSOLUTE_EXPIRY));
         Ok(Deadline { span_ms: ms.saturating_sub(now_ms), unix_ms })
     }
 }

@@ -1,6 +1,7 @@
 //! Commands for keys of any type.
 
 use bytes::Bytes;
+use holdfast_core::ClusterVersion;
 use holdfast_core::keys::{Change, Found, Key, RedisLockFence, Refusal, ScanPage, Value};
 use holdfast_core::work;
 
@@ -36,7 +37,7 @@ pub(crate) fn rename(call: &mut CommandContext<'_>) -> CommandResult {
         Found::Value(_) if source == destination => return Ok(Reply::OK),
         Found::Value(_) => {}
     }
-    if !call.is_at_version_4() {
+    if !call.supports(ClusterVersion::KEY_COPIES) {
         call.draft.require_read_index(); // This node may be behind.
         return Err(fixed("ERR upgrade_pending: RENAME needs cluster version 4. Upgrade all nodes"));
     }

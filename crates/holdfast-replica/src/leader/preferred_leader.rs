@@ -53,7 +53,7 @@ impl<R: Runtime> LeaderTransfer<R> {
     /// Requires cluster version 4, because older leaders do not tell their successor that an operator chose it.
     fn may_hand_over(&self) -> bool {
         matches!(self.consensus.leadership.leader(), Leader::Me(_))
-            && self.effects.version.get() >= ClusterVersion::FOURTH
+            && self.effects.version.get() >= ClusterVersion::LEADER_PRIORITIES
             && !self.reports.is_pinned()
             && !self.consensus.membership().is_joint()
     }

@@ -95,7 +95,7 @@ impl<R: Runtime> Components<R> {
     /// Attaches the caller to a command. Version 1 cannot store callers and has no quotas, so there the caller is left out.
     pub(crate) fn as_caller(&self, caller: Option<Caller>, op: Op) -> Op {
         match caller {
-            Some(caller) if self.effects.version.get() >= ClusterVersion::SECOND => {
+            Some(caller) if self.effects.version.get() >= ClusterVersion::ACCESS_CONTROL => {
                 Op::AsCaller { caller, op: Box::new(op) }
             }
             _ => op,

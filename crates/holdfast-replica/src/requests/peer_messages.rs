@@ -31,7 +31,7 @@ impl<R: Runtime> Replica<R> {
         timeout: Duration,
         skipped: &BTreeSet<NodeId>,
     ) -> impl Stream<Item = (NodeId, Option<Bytes>)> + Unpin + Send + use<R> {
-        let is_understood = self.cluster_version() >= ClusterVersion::THIRD;
+        let is_understood = self.cluster_version() >= ClusterVersion::PEER_QUERIES;
         let members: Vec<_> = self.0.consensus.membership().peers().collect();
         let asked = members
             .iter()

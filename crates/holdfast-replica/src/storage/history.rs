@@ -46,7 +46,7 @@ impl HistoryStore {
             archive.append(recent, now_ms);
             archive.shrink_to(self.bytes_max, recent);
             archive.remove_older_than(now_ms.saturating_sub(AGE_MAX_MS), recent);
-            if recent.version >= ClusterVersion::FIFTH {
+            if recent.version >= ClusterVersion::HISTORY_HORIZON {
                 archive.save_horizon();
             }
             archive.commit();

@@ -20,12 +20,12 @@ pub(super) struct DraftClock {
 impl DraftClock {
     pub(super) fn of(table: &LockTable, now: ClusterTime, term_begun: ClusterTime) -> Self {
         let is_ahead_of_log = now.since(table.now()) > TIME_LEAD_MAX_MS;
-        let fixes_epoch = table.version() == ClusterVersion::THIRD && table.key_revision() == 0;
+        let fixes_epoch = table.version() == ClusterVersion::KEY_SPACE && table.key_revision() == 0;
         Self {
             now,
             floor: term_begun.after(TIME_LEAD_MAX_MS),
             has_epoch: table.key_epoch().is_some(),
-            needs_entry: table.version() >= ClusterVersion::THIRD && (is_ahead_of_log || fixes_epoch),
+            needs_entry: table.version() >= ClusterVersion::KEY_SPACE && (is_ahead_of_log || fixes_epoch),
         }
     }
 

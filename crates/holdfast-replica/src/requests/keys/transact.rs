@@ -338,7 +338,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
 
     fn op_of(&self, transaction: Box<Transaction>) -> Op {
         let op = match self.client.key_bytes_max {
-            Some(key_bytes) if self.inner.effects.version.get() >= ClusterVersion::FOURTH => {
+            Some(key_bytes) if self.inner.effects.version.get() >= ClusterVersion::KEY_QUOTAS => {
                 Op::TransactWithQuota { transaction, key_bytes }
             }
             Some(_) | None => Op::Transact(transaction),

@@ -213,7 +213,7 @@ impl Peers {
         peer_query: PeerQuery<Channels, Q, A>,
         argument: &Q,
     ) -> Result<Vec<A>, u64> {
-        let all_understand = self.replica.cluster_version() >= ClusterVersion::FOURTH;
+        let all_understand = self.replica.cluster_version() >= ClusterVersion::PUBSUB_QUERIES;
         let mut replies = peer_query.ask(&self.replica, argument, 2 * TIMEOUT, &BTreeSet::new());
         let mut all = Vec::new();
         while let Some((node, response)) = replies.next().await {

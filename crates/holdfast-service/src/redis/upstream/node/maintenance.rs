@@ -54,7 +54,7 @@ impl Upstream {
             .read(Consistency::Linearizable, |table, _| (table.upstream_stage(), table.key_usage()));
         let Ok((stage @ Stage { phase: Phase::Unused, .. }, usage)) = read.await else { return };
         self.local().has_seen_keys |= usage.keys > 0;
-        if !self.is_undecided(&stage) && self.replica().cluster_version() >= ClusterVersion::FOURTH {
+        if !self.is_undecided(&stage) && self.replica().cluster_version() >= ClusterVersion::REDIS_MIGRATION {
             let _ = self.replica().change_upstream(stage.revision, Transition::Decline).await; // The next pass tries again.
         }
     }
@@ -81,7 +81,7 @@ impl Upstream {
     }
 
     async fn first_server(&self) -> Result<Server, String> {
-        if self.replica().cluster_version() < ClusterVersion::FOURTH {
+        if self.replica().cluster_version() < ClusterVersion::REDIS_MIGRATION {
             return Err("--redis-upstream needs cluster version 4. Upgrade all members".into());
         }
         self.reports(&BTreeSet::new()).await.agreed_server(|_| true).ok_or_else(|| {
@@ -101,7 +101,7 @@ impl Upstream {
 
     /// Commits newly used databases and channels. If the commit fails, the next command that uses them retries it.
     pub(crate) async fn note_reach(&self, reach: Reach) {
-        if reach == Reach::default() || self.replica().cluster_version() < ClusterVersion::FIFTH {
+        if reach == Reach::default() || self.replica().cluster_version() < ClusterVersion::MIGRATION_RECORDS {
             return;
         }
         let is_known = self.replica().read(Consistency::Stale, |table, _| {
@@ -128,7 +128,7 @@ impl Upstream {
             let _ = self.replica().read(Consistency::Stale, |table, _| self.follow_table(table)).await;
             let next = self.local().notes.next_commit();
             if let Some(traffic) = next
-                && self.replica().cluster_version() >= ClusterVersion::FOURTH
+                && self.replica().cluster_version() >= ClusterVersion::REDIS_MIGRATION
                 && self.replica().propose(NoteTraffic { traffic: traffic.clone() }).await.is_ok()
             {
                 self.local().notes.mark_committed(&traffic);

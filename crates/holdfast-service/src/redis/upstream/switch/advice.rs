@@ -28,7 +28,7 @@ pub(super) fn notes(state: &UpstreamState, version: ClusterVersion) -> Vec<Strin
              publishers and subscribers at the same address"
         )
     });
-    let no_record = (version < ClusterVersion::FIFTH).then(|| {
+    let no_record = (version < ClusterVersion::MIGRATION_RECORDS).then(|| {
         "below cluster version 5 a take-over keeps no record, so a hand-back cannot tell which store has changed a key".into()
     });
     channels.into_iter().chain(no_record).collect()

@@ -60,7 +60,7 @@ impl Upstream {
                 "the cluster is not forwarding to Redis. Start its nodes with --redis-upstream first".into(),
             ]));
         }
-        let has_record = self.replica().cluster_version() >= ClusterVersion::FIFTH;
+        let has_record = self.replica().cluster_version() >= ClusterVersion::MIGRATION_RECORDS;
         if !has_record && patterns.databases.is_some() {
             return Err(refusal(["--db needs cluster version 5. Upgrade all members".into()]));
         }
