@@ -39,13 +39,15 @@ async fn a_database_that_a_trap_restarts_keeps_running() {
 
 #[tokio::test]
 async fn a_session_that_a_trap_does_not_wait_for_is_a_daemon() {
-    for start in ["setsid @work daemon &", "setsid -f @work daemon;"] {
+    let case = async |(start, wrapper): (&str, &str)| {
         let jobs = Jobs::new().await;
         // Within the clock tick of the signal, the order of processes is not always known.
-        let script = format!("trap 'sleep 0.02; {start} exit 5' TERM; @work pid & wait");
+        let script = format!("trap 'sleep 0.02; {start} exit 5' TERM; {wrapper} @work pid & wait");
         assert_eq!(jobs.terminate(jobs.lock(&NO_KILL, &script).spawn().unwrap()).await, 5);
         jobs.assert_untouched("daemon").await;
-    }
+    };
+    let starts = ["setsid @work daemon &", "setsid -f @work daemon;"];
+    join_all(starts.into_iter().flat_map(|start| [(start, ""), (start, "timeout 1h")]).map(case)).await;
 }
 
 /// Sends a second signal, which kills the handler while it waits for its step.
@@ -85,4 +87,24 @@ async fn a_step_is_stopped_if_its_parent_exits_on_the_sigterm_for_an_orphan() {
         setsid sh @steps & wait";
     jobs.terminate(jobs.lock(&["--kill-after", "3s"], script).spawn().unwrap()).await;
     assert!(!lives(jobs.notes.pid("step").await));
+}
+
+/// `sh @wrapper` stands for a `timeout` or `su` that is slow to pass SIGTERM on, so that one more step starts first.
+#[tokio::test]
+async fn a_step_is_stopped_if_a_wrapper_passes_the_signal_on_late() {
+    let case = async |script: &str| {
+        let jobs = Jobs::new().await;
+        jobs.write(
+            "wrapper",
+            "mkfifo @go @started; trap 'echo > @go; read line < @started; kill $!; exit' TERM
+            setsid sh @steps & wait",
+        );
+        jobs.write(
+            "steps",
+            "echo $$ > @pid; read line < @go; setsid @work worker & echo $! > @step; echo > @started; wait",
+        );
+        jobs.terminate(jobs.lock(&["--kill-after", "3s"], script).spawn().unwrap()).await;
+        assert!(!lives(jobs.notes.pid("step").await), "{script}");
+    };
+    join_all(["exec sh @wrapper", "setsid sh @wrapper & wait"].map(case)).await;
 }

@@ -28,11 +28,13 @@ pub(crate) struct Descendants {
     roles: Roles,
     /// A process with a higher [`Process::start_order`] has started after our latest signal.
     last_signal: &'static AtomicU64,
+    /// Not zero if the first signal did not go to every process of the job.
+    partial_signal: &'static AtomicU64,
 }
 
-/// The values of `last_signal` before the first signal, and from SIGKILL on.
+/// The values of `last_signal` before the first signal, and once no process can become a daemon any more.
 const NO_SIGNAL: u64 = 0;
-const KILLED: u64 = u64::MAX;
+const NO_NEW_DAEMONS: u64 = u64::MAX;
 
 /// Which children this process can have that do not descend from the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,9 +71,17 @@ impl Descendants {
             ));
         };
         let roles = Roles::new().inspect_err(warn).ok()?;
-        let last_signal = &system::shared_words(1).inspect_err(warn).ok()?[0];
+        let words = system::shared_words(2).inspect_err(warn).ok()?;
+        let (last_signal, partial_signal) = (&words[0], &words[1]);
         holdfast_os::set_tag(supervisor.pid, tag(&supervisor, Role::Job));
-        Some(Self { supervisor, other_children, marker: marker.into_bytes().into(), roles, last_signal })
+        Some(Self {
+            supervisor,
+            other_children,
+            marker: marker.into_bytes().into(),
+            roles,
+            last_signal,
+            partial_signal,
+        })
     }
 
     /// The tag that the command must set before exec. Unless its orphans must be told from others, this is the tag that
@@ -115,14 +125,23 @@ impl Descendants {
         self.roles.mark_signalled(process)
     }
 
+    /// Records whether the first signal will go to a process. If it will, the process's later children inherit a tag.
+    pub(crate) fn prepare_first_signal(&self, process: &Process, is_recipient: bool) {
+        if !is_recipient {
+            self.partial_signal.store(1, SeqCst);
+        } else if process.tag() == self.command_tag() {
+            holdfast_os::set_tag(process.pid, tag(&self.supervisor, Role::Cleanup));
+        }
+    }
+
     /// Must be called immediately before a signal, for the processes that have started since the last scan.
     pub(crate) fn record_signal(&self) {
         self.last_signal.fetch_max(holdfast_os::newest_start_order(), SeqCst);
     }
 
-    /// Must be called before SIGKILL. No process of the job becomes a daemon afterwards.
-    pub(crate) fn record_kill(&self) {
-        self.last_signal.store(KILLED, SeqCst);
+    /// Must be called before a signal that may kill a `trap` handler, whose steps would then look like daemons.
+    pub(crate) fn forbid_new_daemons(&self) {
+        self.last_signal.store(NO_NEW_DAEMONS, SeqCst);
     }
 
     /// Keeps a process from becoming a daemon, if the next signal may go to it or to one of its ancestors.
@@ -168,17 +187,35 @@ impl Descendants {
     fn assign_role(&self, process: &Process, group: Option<Pid>) -> Option<Role> {
         let role = self.classify(process, group)?;
         let may_be_cleanup = self.has_stop_begun() && self.may_be_cleanup(process, group);
-        let is_cleanup = role == Role::Job && may_be_cleanup && self.is_newer_than_signal(process);
+        let is_cleanup = role == Role::Job && may_be_cleanup && self.may_become_daemon(process, group);
         let role = if is_cleanup { Role::Cleanup } else { role };
         Some(self.roles.assign(process, role, may_be_cleanup || handles_sigterm_from_timeout(process)))
     }
 
     fn has_detached(&self, process: &Process, group: Option<Pid>) -> bool {
-        self.classify(process, group) == Some(Role::Daemon) && self.last_signal.load(SeqCst) != KILLED
+        self.classify(process, group) == Some(Role::Daemon) && self.last_signal.load(SeqCst) != NO_NEW_DAEMONS
     }
 
     fn has_stop_begun(&self) -> bool {
         self.last_signal.load(SeqCst) != NO_SIGNAL
+    }
+
+    /// Whether a new process may become a daemon. It may not below an orphan that gets our SIGTERM, because a wrapper such
+    /// as `timeout` can pass that signal on at any later time.
+    fn may_become_daemon(&self, process: &Process, group: Option<Pid>) -> bool {
+        match std::iter::successors(self.parent(process), |it| self.parent(it)).last() {
+            Some(root) => {
+                self.is_newer_than_signal(process)
+                    && (Some(root.group) == group || self.roles.get(&root) == Some(Role::Cleanup))
+            }
+            None => self.is_from_signalled_process(process),
+        }
+    }
+
+    /// Whether an orphan whose parent we never saw descends from a process that had already had the first signal.
+    fn is_from_signalled_process(&self, orphan: &Process) -> bool {
+        self.is_newer_than_signal(orphan)
+            && (self.partial_signal.load(SeqCst) == 0 || orphan.tag() == tag(&self.supervisor, Role::Cleanup))
     }
 
     fn is_newer_than_signal(&self, process: &Process) -> bool {
@@ -239,12 +276,14 @@ impl Descendants {
         };
         is_certain
             || child.tag() == tag(&self.supervisor, Role::Job)
+            || child.tag() == tag(&self.supervisor, Role::Cleanup)
             || self.roles.of_session(child.session).is_some()
             || holdfast_os::environment_contains(child.pid, &self.marker)
     }
 
     fn role_of_orphan(&self, orphan: &Process) -> Role {
-        let is_cleanup = self.roles.get(orphan) == Some(Role::Cleanup) || self.is_newer_than_signal(orphan);
+        let is_cleanup =
+            self.roles.get(orphan) == Some(Role::Cleanup) || self.is_from_signalled_process(orphan);
         if orphan.session == self.supervisor.session {
             Role::Job
         } else if !self.has_stop_begun() || (is_cleanup && orphan.session == orphan.pid) {
@@ -267,5 +306,5 @@ fn handles_sigterm_from_timeout(process: &Process) -> bool {
 /// The [tag](holdfast_os::set_tag) for the processes that have this role under this supervisor. Only a supervisor has
 /// a tag that is made from its own id and start time.
 fn tag(supervisor: &Process, role: Role) -> u64 {
-    (supervisor.start_order() << 2) | role as u64
+    (supervisor.start_order() << 2) | (role as u64 & 0b11)
 }

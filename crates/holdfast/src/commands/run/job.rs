@@ -116,8 +116,8 @@ impl Job<'_> {
         if let (Stage::PartlySignalled | Stage::GroupSignalled, Some(descendants)) =
             (self.stage(), &self.state.descendants)
         {
-            self.for_each(|process| descendants.keep_in_job(&process, |_| true));
-            descendants.record_signal();
+            self.for_each(|_| ()); // Finds the daemons that have already detached.
+            descendants.forbid_new_daemons();
         }
     }
 
@@ -190,7 +190,7 @@ impl Job<'_> {
     /// signal reaches it, so repeat the call until the job is gone.
     pub(crate) fn kill(self, mut report: impl FnMut(&Process, Delivery)) {
         self.begin_stop(Stage::GroupSignalled, |_| false);
-        self.state.descendants.iter().for_each(Descendants::record_kill);
+        self.state.descendants.iter().for_each(Descendants::forbid_new_daemons);
         self.signal(Recipients::Group, libc::SIGKILL);
         self.for_each_running(|process| {
             report(process, Delivery::of(holdfast_os::signal_process(process, libc::SIGKILL)));
@@ -245,6 +245,8 @@ impl Job<'_> {
     fn begin_stop(self, next: Stage, is_signalled: impl Fn(&Process) -> bool) -> bool {
         if let (Stage::Running, Some(descendants)) = (self.stage(), &self.state.descendants) {
             self.for_each_running(|process| {
+                let gets_group_signal = next == Stage::GroupSignalled && process.group == self.main;
+                descendants.prepare_first_signal(process, gets_group_signal || is_signalled(process));
                 if is_signalled(process) {
                     descendants.mark_signalled(process);
                 }
