@@ -36,6 +36,13 @@ def test_a_size_that_is_refused_right_after_forget_stops_the_take_over(migration
         assert "65536 bytes" in migration.refusal()
 
 
+def test_keys_that_would_fill_the_lock_table_stop_the_take_over(migration):
+    migration.start("--table-max-memory=32KiB")
+    migration.old.address.ask("SET", "lock:a", "x" * 40_000)
+    assert "memory budget" in migration.refusal("--dry-run")
+    assert "memory budget" in migration.refusal()
+
+
 def test_keys_that_cannot_move_stop_the_take_over(migration):
     migration.start("--redis-max-memory=256KiB", old_flags=["--databases", 20])
     for db, command, cause in [

@@ -4,7 +4,7 @@ use crate::keys::draft::{Checkpoint, Draft, FIRST_FENCE};
 use crate::transactions::effect::{Change, Effect, Expiry};
 use crate::transactions::key::Key;
 use crate::transactions::limits::RELEASE_BYTES_MAX;
-use crate::values::memory::Growth;
+use crate::values::memory::{Growth, ORIGINAL_BYTES};
 
 /// The length of the longest counter. Releasing a permit of a semaphore can add a digit to one.
 const COUNTER_BYTES_MAX: u64 = 20;
@@ -49,6 +49,12 @@ impl Draft {
             }
             _ => Growth::NewState,
         }
+    }
+
+    /// Estimates the memory that the written keys would need in the table, if a take-over copied them from Redis.
+    pub fn memory_of_import(&self) -> u64 {
+        let written = self.overlay.written.iter();
+        written.filter_map(|(key, entry)| Some(entry.as_ref()?.memory(key) + ORIGINAL_BYTES)).sum()
     }
 
     fn deletes_a_key(&self) -> bool {

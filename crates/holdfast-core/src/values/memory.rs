@@ -1,6 +1,9 @@
 //! The units in which the table's memory is estimated. No rule reads an estimate, so changing one needs no new cluster
 //! version.
 
+/// The memory of the record that a take-over keeps for each key that it has copied from Redis.
+pub(crate) const ORIGINAL_BYTES: u64 = 192;
+
 /// The estimated memory of each part of the lock table, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TableMemory {

@@ -6,7 +6,7 @@ use crate::locks::tombstone::PRUNED_PER_ENTRY;
 use crate::table::LockTable;
 use crate::time::units::ClusterTime;
 use crate::values::ids::AttemptKey;
-use crate::values::memory::{Growth, TableMemory};
+use crate::values::memory::{Growth, ORIGINAL_BYTES, TableMemory};
 use crate::values::text::{LockName, Metadata};
 
 const TOMBSTONE_BYTES: u64 = 144;
@@ -14,8 +14,6 @@ const SESSION_TOMBSTONE_BYTES: u64 = 192;
 const MULTI_LOCK_BYTES: u64 = 128;
 /// For each lock of a multi-lock attempt.
 const MULTI_LOCK_ITEM_BYTES: u64 = 88;
-/// For each key that a take-over has copied from Redis.
-const ORIGINAL_BYTES: u64 = 192;
 
 impl LockTable {
     /// Estimates the table's memory, in constant time.

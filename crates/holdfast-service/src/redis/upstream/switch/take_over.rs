@@ -11,7 +11,7 @@ use std::time::Duration;
 use holdfast_api::upstream::{RedisStore, RedisSwitched, TakeOverRequest};
 use holdfast_core::keys::{Draft, Key, Refusal};
 use holdfast_core::upstream::{Phase, Transition, UpstreamState};
-use holdfast_core::{ClusterVersion, format_duration};
+use holdfast_core::{ClusterVersion, format_bytes, format_duration};
 use holdfast_replica::requests::Consistency;
 use tokio::time::Instant;
 
@@ -143,9 +143,24 @@ impl TakeOver {
             rehearsing += read.elapsed();
             commits += std::mem::take(&mut import.parts).len() as u32;
         }
+        self.check_memory(draft.memory_of_import())?;
         let pause =
             begun.elapsed() + APPLY_PER_REHEARSAL * rehearsing + commits * (COMMIT_TIME + 2 * round_trip);
         Ok(switched(RedisStore::Upstream, import.keys, import.groups, pause))
+    }
+
+    /// Fails if keys that need this much memory would fill the lock table.
+    fn check_memory(&self, needed: u64) -> ServiceResult<()> {
+        let status = self.upstream.replica().status();
+        let free = status.table_bytes_max.map(|max| max.saturating_sub(status.table_memory.total()));
+        refuse_any(free.filter(|free| needed >= *free).map(|free| {
+            format!(
+                "the keys need {}, but only {} of the lock table's memory budget is free. Use narrower patterns, or raise \
+                 the nodes' memory limit or --table-max-memory",
+                format_bytes(needed),
+                format_bytes(free)
+            )
+        }))
     }
 
     /// Fails if clients write matching keys directly to the upstream.
