@@ -35,12 +35,13 @@ impl TableBudget {
         self.within(holdfast_os::memory_max().into_iter().chain(holdfast_os::physical_memory()).min())
     }
 
-    /// Two tables must fit, because a follower loads the leader's snapshot before it drops its own table.
+    /// Two tables must fit, because a follower loads the leader's snapshot before it drops its own table. The third
+    /// share is the margin that `scripts/bench memory-budget` shows to be necessary at that moment.
     fn within(self, limit: Option<u64>) -> Option<u64> {
         match self {
             Self::Derived { nodes } => {
                 let share = limit? / nodes;
-                Some((share / 4).max(share.saturating_sub(RESERVED_BYTES) / 2))
+                Some((share / 5).max(share.saturating_sub(RESERVED_BYTES) / 3))
             }
             Self::Fixed(bytes) => Some(bytes),
             Self::Off => None,
@@ -66,8 +67,8 @@ mod tests {
     #[test]
     fn the_default_budget_leaves_room_for_a_second_table() {
         let mib = |nodes, limit: u64| TableBudget::Derived { nodes }.within(Some(limit << 20)).unwrap() >> 20;
-        assert_eq!([128, 512, 1_024, 2_048, 4_096].map(|limit| mib(1, limit)), [32, 128, 384, 896, 1_920]);
-        assert_eq!(mib(3, 1_536), 128);
+        assert_eq!([128, 512, 1_024, 2_048, 4_096].map(|limit| mib(1, limit)), [25, 102, 256, 597, 1_280]);
+        assert_eq!(mib(3, 1_536), 102);
         assert!(TableBudget::parse(None).unwrap().bytes().is_some(), "every machine has a limit");
     }
 
