@@ -87,4 +87,4 @@ pub use views::runs::{DoneView, RUN_PAGE_VISITS_MAX, RunPage};
 pub use views::scan::{Attempts, LockScan, OwnedHold, RenewalState};
 pub use views::sessions::{SessionDetail, SessionPage, SessionView};
 pub use views::timeline::{LossRow, Losses, RANKED_MAX, Timeline};
-pub use views::token_search::{TokenPlaces, TokenSearch};
+pub use views::token_search::{TokenAttempts, TokenSearch};

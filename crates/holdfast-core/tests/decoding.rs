@@ -91,7 +91,7 @@ fn parts(names: &[&str], number: u8) -> Vec<AttemptRef> {
 }
 
 fn many(names: &[&str], number: u8, wait_ms: u64) -> Op {
-    let items = parts(names, number).into_iter().map(|part| Item { place: part, share: Share::Exclusive });
+    let items = parts(names, number).into_iter().map(|part| Item { part, share: Share::Exclusive });
     Op::AcquireMany(AcquireMany {
         key: AttemptKey([number - 1; 16]),
         items: LockList::new(items.collect()).unwrap(),

@@ -49,7 +49,7 @@ fn history() -> Vec<Batch> {
         locks.iter().zip(n..).map(|(lock, n)| AttemptRef { lock: name(lock), key: key(n) }).collect()
     };
     let acquire_many = |locks: [&str; 2], n: u8, owner: &str, wait_ms: u64| {
-        let items = parts(locks, n).into_iter().map(|part| Item { place: part, share: Share::Shared });
+        let items = parts(locks, n).into_iter().map(|part| Item { part, share: Share::Shared });
         Op::AcquireMany(AcquireMany {
             key: key(n - 1),
             items: LockList::new(items.collect()).unwrap(),
@@ -301,7 +301,7 @@ fn meaning(table: &LockTable) -> String {
             vec![(attempt.acquire.lock, attempt.acquire.key, attempt.acquire.owner)]
         }
         Op::AcquireMany(attempt) => {
-            let part = |item: &Item| (item.place.lock.clone(), item.place.key, attempt.owner.clone());
+            let part = |item: &Item| (item.part.lock.clone(), item.part.key, attempt.owner.clone());
             attempt.items.iter().map(part).collect()
         }
         _ => vec![],
@@ -445,7 +445,7 @@ fn history_3() -> Batch {
             share(taken),
         )
     };
-    let items = vec![Item { place: AttemptRef { lock: lock.clone(), key: key(85) }, share: share(1) }];
+    let items = vec![Item { part: AttemptRef { lock: lock.clone(), key: key(85) }, share: share(1) }];
     let items = LockList::new(items).unwrap();
     let by = Intervention { by: Owner::new("uma").unwrap(), reason: Reason::new("it is dead").unwrap() };
     let ops = vec![

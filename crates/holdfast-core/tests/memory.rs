@@ -85,7 +85,7 @@ fn with_options(acquire: Acquire, options: HoldOptions) -> Op {
 
 fn many(number: u64, locks: impl Iterator<Item = u64>) -> Op {
     let item = |lock| Item {
-        place: AttemptRef { lock: name(lock), key: key((number + 1) * RECORDS * 2 + lock) },
+        part: AttemptRef { lock: name(lock), key: key((number + 1) * RECORDS * 2 + lock) },
         share: Share::Exclusive,
     };
     let Acquire { key, owner, ttl, wait, origin, .. } = attempt(number);

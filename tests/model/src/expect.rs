@@ -50,7 +50,7 @@ fn requests(op: &Op, name: &LockName) -> bool {
             acquire.lock == *name
         }
         Op::AcquireWithOptions(attempt) => attempt.acquire.lock == *name,
-        Op::AcquireMany(acquire) => acquire.items.iter().any(|item| item.place.lock == *name),
+        Op::AcquireMany(acquire) => acquire.items.iter().any(|item| item.part.lock == *name),
         _ => false,
     }
 }

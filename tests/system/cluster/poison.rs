@@ -70,7 +70,7 @@ async fn propose_poison(replica: NodeReplica) {
     let lock = LockName::new("poison").unwrap();
     hold(&replica, &lock, key).await;
     let items = LockList::new(vec![Item {
-        place: AttemptRef { lock: LockName::new("kept").unwrap(), key },
+        part: AttemptRef { lock: LockName::new("kept").unwrap(), key },
         share: Share::Exclusive,
     }])
     .unwrap();

@@ -28,21 +28,19 @@ impl LockTable {
             };
         }
         for item in attempt.items.iter() {
-            self.check_new(&attempt.key, item).map_err(|rejection| rejection.at(&item.place.lock))?;
-            self.check_owned(&item.place.lock)?;
+            self.check_new(&attempt.key, item).map_err(|rejection| rejection.at(&item.part.lock))?;
+            self.check_owned(&item.part.lock)?;
         }
         let last_ticket = self.counters.ticket;
         let outcome = match attempt.items.iter().find(|item| !self.is_free_for(item)) {
             None => self.acquire_many_free(attempt),
-            Some(Item { place: part, .. }) if attempt.wait.ms() == 0 => {
-                Err(self.held(&part.lock).at(&part.lock))
-            }
+            Some(Item { part, .. }) if attempt.wait.ms() == 0 => Err(self.held(&part.lock).at(&part.lock)),
             Some(_) => self.acquire_many_busy(attempt),
         };
         if self.counters.ticket == last_ticket {
             return outcome; // The attempt has not started.
         }
-        for key in attempt.items.iter().map(|item| &item.place.key).chain([&attempt.key]) {
+        for key in attempt.items.iter().map(|item| &item.part.key).chain([&attempt.key]) {
             if self.tombstones.get(key, self.now).is_some_and(|tombstone| self.allows_restart(tombstone)) {
                 self.tombstones.remove(key);
             }
@@ -52,7 +50,7 @@ impl LockTable {
 
     /// Whether an attempt can be made with this token, and this share, at this lock.
     fn check_new(&self, whole: &AttemptKey, item: &Item) -> Result<(), Rejection> {
-        let Item { place: AttemptRef { lock: name, key }, share } = item;
+        let Item { part: AttemptRef { lock: name, key }, share } = item;
         let lock = self.locks.get(name);
         if lock.is_some_and(|lock| lock.hold(key).is_some()) || self.waiter(name, key).is_some() {
             return Err(Rejection::TokenConflict); // It is used for this lock alone.
@@ -68,10 +66,10 @@ impl LockTable {
     }
 
     fn is_free_for(&self, item: &Item) -> bool {
-        !self.is_blocked_by_key(&item.place.lock)
+        !self.is_blocked_by_key(&item.part.lock)
             && self
                 .locks
-                .get(&item.place.lock)
+                .get(&item.part.lock)
                 .is_none_or(|lock| lock.has_room_for(item.share) && !self.has_present_waiter(lock))
     }
 
@@ -83,7 +81,7 @@ impl LockTable {
         for (at, item) in attempt.items.iter().enumerate() {
             let hold = Hold {
                 ticket: self.next_ticket(),
-                key: item.place.key,
+                key: item.part.key,
                 owner: attempt.owner.clone(),
                 fence: self.next_fence().expect("enough fences are left"),
                 lease: Lease::begin(LeaseRequest::Ttl(attempt.ttl), self.now),
@@ -93,7 +91,7 @@ impl LockTable {
                 delivered_to: (at == 0).then_some(attempt.origin).into(),
                 extras: BoxedExtras::default(),
             };
-            self.begin_hold(&item.place.lock, hold, false, None);
+            self.begin_hold(&item.part.lock, hold, false, None);
         }
         let parts = parts_of(&attempt.items);
         let output = self.granted_many(&parts);
@@ -103,19 +101,19 @@ impl LockTable {
 
     fn acquire_many_busy(&mut self, attempt: &AcquireMany) -> Outcome {
         let is_full = |item: &&Item| {
-            self.locks.get(&item.place.lock).is_some_and(|lock| lock.queue_len() >= QUEUE_LEN_MAX)
+            self.locks.get(&item.part.lock).is_some_and(|lock| lock.queue_len() >= QUEUE_LEN_MAX)
         };
         if let Some(full) = attempt.items.iter().find(is_full) {
-            return Err(Rejection::QueueFull.at(&full.place.lock));
+            return Err(Rejection::QueueFull.at(&full.part.lock));
         }
-        let wanted: Vec<_> = attempt.items.iter().map(|item| (&item.place.lock, item.share)).collect();
+        let wanted: Vec<_> = attempt.items.iter().map(|item| (&item.part.lock, item.share)).collect();
         self.callers.check(&attempt.owner, QuotaKind::Waits, wanted.len())?;
         self.check_cycle(Party::of(&attempt.owner, None), &wanted)?;
         self.many.insert(attempt.key, parts_of(&attempt.items));
         for item in attempt.items.iter() {
             let waiter = Waiter {
                 ticket: self.next_ticket(),
-                key: item.place.key,
+                key: item.part.key,
                 owner: attempt.owner.clone(),
                 requested: LeaseRequest::Ttl(attempt.ttl),
                 waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()) },
@@ -124,17 +122,17 @@ impl LockTable {
                 metadata: Metadata::default(),
                 options: None,
             };
-            self.emit_queued(&item.place.lock, &waiter);
-            self.enqueue(&item.place.lock, waiter);
-            self.reindex(&item.place.lock);
+            self.emit_queued(&item.part.lock, &waiter);
+            self.enqueue(&item.part.lock, waiter);
+            self.reindex(&item.part.lock);
         }
-        self.arrive(attempt.items.first().place.key, attempt.origin);
+        self.arrive(attempt.items.first().part.key, attempt.origin);
         self.many_waiter_outcome(attempt)
     }
 
     /// Returns the same grants and renews their leases.
     fn repeat_held_many(&mut self, attempt: &AcquireMany, many: &MultiLock) -> Outcome {
-        for Item { place: part, share } in attempt.items.iter() {
+        for Item { part, share } in attempt.items.iter() {
             let Some(hold) = self.hold(part).filter(|_| many.parts.contains(part)) else {
                 let ended = self.tombstones.get(&part.key, self.now).map(Tombstone::rejection);
                 return Err(ended.unwrap_or(Rejection::TokenConflict).at(&part.lock));
@@ -158,7 +156,7 @@ impl LockTable {
 
     /// Handles a waiter's retry: keeps its queue positions, restarts its timeout and records the request.
     fn repeat_queued_many(&mut self, attempt: &AcquireMany, many: &MultiLock) -> Outcome {
-        let is_same = |Item { place: part, share }: &Item| {
+        let is_same = |Item { part, share }: &Item| {
             let waiter = self.waiter(&part.lock, &part.key);
             waiter.is_some_and(|waiter| {
                 let requested = LeaseRequest::Ttl(attempt.ttl);
@@ -183,14 +181,14 @@ impl LockTable {
                 self.reindex(&part.lock);
             }
         }
-        self.arrive(attempt.items.first().place.key, attempt.origin);
+        self.arrive(attempt.items.first().part.key, attempt.origin);
         self.many_waiter_outcome(attempt)
     }
 
     /// Answers an attempt that was just queued.
     fn many_waiter_outcome(&mut self, attempt: &AcquireMany) -> Outcome {
         let parts = parts_of(&attempt.items);
-        let first = &attempt.items.first().place;
+        let first = &attempt.items.first().part;
         self.grant_next(&first.lock);
         if self.hold(first).is_some() {
             let hold = self.hold_mut(first);
@@ -213,11 +211,11 @@ impl LockTable {
 
     /// Removes a waiter that has retried with a zero wait.
     fn stop_waiting_for_many(&mut self, attempt: &AcquireMany) -> Outcome {
-        let first = &attempt.items.first().place;
+        let first = &attempt.items.first().part;
         self.leave(first, Cause::WaitTimeout);
         self.grant_next(&first.lock);
         Err(match attempt.items.iter().find(|item| !self.is_free_for(item)) {
-            Some(Item { place: part, .. }) => self.held(&part.lock).at(&part.lock),
+            Some(Item { part, .. }) => self.held(&part.lock).at(&part.lock),
             // See [`LockTable::stop_waiting`].
             None => Rejection::NotHolder,
         })
@@ -225,5 +223,5 @@ impl LockTable {
 }
 
 fn parts_of(items: &LockList<Item>) -> Vec<AttemptRef> {
-    items.iter().map(|item| item.place.clone()).collect()
+    items.iter().map(|item| item.part.clone()).collect()
 }

@@ -58,7 +58,7 @@ fn oldest_fence(locks: &OrdMap<LockName, Arc<Lock>>, keys: &KeySpace, name: &Loc
 /// The lock and the owner of an acquire that was rejected because of contention.
 fn refused<'a>(op: &'a Op, rejection: &'a Rejection) -> Option<(&'a LockName, &'a Owner)> {
     let (lock, owner) = match op.without_caller() {
-        Op::AcquireMany(attempt) => (&attempt.items.iter().next()?.place.lock, &attempt.owner),
+        Op::AcquireMany(attempt) => (&attempt.items.iter().next()?.part.lock, &attempt.owner),
         op => op.acquire().map(|acquire| (&acquire.lock, &acquire.owner))?,
     };
     let (lock, why) = match rejection {

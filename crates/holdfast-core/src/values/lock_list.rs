@@ -30,7 +30,7 @@ pub trait OfLock {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Item {
     /// A lock and the attempt's key for that lock.
-    pub place: AttemptRef,
+    pub part: AttemptRef,
     /// The lock mode: exclusive, shared, or a number of permits.
     pub share: Share,
 }
@@ -46,7 +46,7 @@ pub struct AttemptRef {
 
 impl OfLock for Item {
     fn lock(&self) -> &LockName {
-        &self.place.lock
+        &self.part.lock
     }
 }
 

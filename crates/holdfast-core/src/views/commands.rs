@@ -60,7 +60,7 @@ impl LockTable {
             | Op::ForceRelease { lock, .. }
             | Op::ClearRun { lock, .. }
             | Op::ForceLeave { lock, .. } => single = Some(lock),
-            Op::AcquireMany(attempt) => many.extend(attempt.items.iter().map(|item| &item.place)),
+            Op::AcquireMany(attempt) => many.extend(attempt.items.iter().map(|item| &item.part)),
             Op::RenewMany { key, named, .. } | Op::ReleaseMany { key, named } => match named {
                 Some(named) => many.extend(named.iter()),
                 None => many.extend(self.parts_of_many(key).unwrap_or_default()),

@@ -44,7 +44,7 @@ impl LockTable {
             Op::OpenSession { key, .. } => self.sessions.id_of(key, self.now).is_none(),
             Op::AcquireMany(attempt) => {
                 self.many.get(&attempt.key).is_none()
-                    && attempt.items.iter().all(|item| self.is_new_attempt(&item.place.lock, &item.place.key))
+                    && attempt.items.iter().all(|item| self.is_new_attempt(&item.part.lock, &item.part.key))
             }
             op => op.acquire().is_some_and(|attempt| self.is_new_attempt(&attempt.lock, &attempt.key)),
         };

@@ -27,7 +27,7 @@ pub struct TokenSearch {
 
 /// The locks associated with one token. Each list is sorted by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct TokenPlaces {
+pub struct TokenAttempts {
     /// The locks that the token holds and has not released.
     pub holds: Vec<AttemptRef>,
     /// The locks that the token is waiting for.
@@ -45,8 +45,8 @@ impl LockTable {
 
 impl TokenSearch {
     /// Searches in time proportional to the table. `key_at` gives the token's key at a lock.
-    pub fn run(&self, key_at: impl Fn(&LockName) -> AttemptKey) -> TokenPlaces {
-        let mut found = TokenPlaces::default();
+    pub fn run(&self, key_at: impl Fn(&LockName) -> AttemptKey) -> TokenAttempts {
+        let mut found = TokenAttempts::default();
         for (name, lock) in &self.locks {
             let key = key_at(name);
             let list = match lock.hold(&key) {

@@ -109,7 +109,7 @@ impl ManyAction {
         match &self.what {
             What::Acquire { wait_ms, shares } => {
                 let items = self.parts().into_iter().zip(shares);
-                let items = items.map(|(part, share)| Item { place: part, share: *share }).collect();
+                let items = items.map(|(part, share)| Item { part, share: *share }).collect();
                 Op::AcquireMany(AcquireMany {
                     key,
                     items: LockList::new(items).unwrap(),

@@ -208,7 +208,7 @@ mod tests {
     fn granted_many() -> (LockTable, Vec<Event>) {
         let key = |number| AttemptKey([number; 16]);
         let item = |name: &str, number| Item {
-            place: AttemptRef { lock: LockName::new(name).unwrap(), key: key(number) },
+            part: AttemptRef { lock: LockName::new(name).unwrap(), key: key(number) },
             share: Share::Exclusive,
         };
         let origin = |call| Origin { node: 2, boot: 1, call };

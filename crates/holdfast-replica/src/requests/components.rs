@@ -179,7 +179,7 @@ impl<R: Runtime> Components<R> {
     /// Whether the command will wait behind others, as far as this node knows. It may then [linger](Mode::Linger).
     pub(crate) fn will_only_queue(&self, op: &Op) -> bool {
         let (lock, wait) = match (op.without_caller(), op.acquire()) {
-            (Op::AcquireMany(many), _) => (&many.items.first().place.lock, many.wait),
+            (Op::AcquireMany(many), _) => (&many.items.first().part.lock, many.wait),
             (_, Some(acquire)) => (&acquire.lock, acquire.wait),
             (_, None) => return false,
         };

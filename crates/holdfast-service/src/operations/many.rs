@@ -9,7 +9,7 @@ use holdfast_api::latest::{
 use holdfast_core::command::{ReleaseMany, RenewMany};
 use holdfast_core::{
     AttemptRef, Item, LockList, LockListError, LockName, MANY_MAX, ManyGrant, Owner, Rejection, Share,
-    TokenPlaces, Ttl, Wait,
+    TokenAttempts, Ttl, Wait,
 };
 use holdfast_replica::requests::{CallFailure, Consistency, ManyAttempt};
 use holdfast_replica::runtime::Overload;
@@ -35,7 +35,7 @@ impl Service {
         let names: Arc<[LockName]> = locks.iter().map(|(lock, _)| lock.clone()).collect();
         self.run_acquire(context, Operation::AcquireMany, Scope::Locks(names.clone()), || async move {
             let token = token_or_new(token)?;
-            let items = locks.into_iter().map(|(lock, share)| Item { place: attempt_ref(lock, &token), share });
+            let items = locks.into_iter().map(|(lock, share)| Item { part: attempt_ref(lock, &token), share });
             let (key, items) = (many_key(&token), lock_list(items, "locks")?);
             let counters: Vec<_> =
                 names.iter().map(|lock| self.lock_metrics.begin_acquire(lock.as_str())).collect();
@@ -64,7 +64,7 @@ impl Service {
             let has_names = names.is_some();
             let mut renewed = self.renew_places(context, &token, named(names, &token)?, ttl).await;
             if !has_names && renewed.as_ref().is_err_and(|error| error.code() == ErrorCode::NotHolder) {
-                let TokenPlaces { holds, ended, .. } = self.search(&token).await?;
+                let TokenAttempts { holds, ended, .. } = self.search(&token).await?;
                 if let Some(found) = to_lock_list([holds, ended].concat())? {
                     renewed = self.renew_places(context, &token, Some(found), ttl).await;
                 }
@@ -106,7 +106,7 @@ impl Service {
             let (key, has_names) = (many_key(token), names.is_some());
             let mut released = self.replica.propose(ReleaseMany { key, named: named(names, token)? }).await;
             if !has_names && released == Err(CallFailure::Rejected(Rejection::NotHolder)) {
-                let TokenPlaces { holds, waits, ended } = self.search(token).await?;
+                let TokenAttempts { holds, waits, ended } = self.search(token).await?;
                 if let Some(found) = to_lock_list([holds, waits, ended].concat())? {
                     released = self.replica.propose(ReleaseMany { key, named: Some(found) }).await;
                 }
@@ -122,7 +122,7 @@ impl Service {
     }
 
     /// Finds the locks that a token has acquired one by one, on a blocking thread.
-    async fn search(&self, token: &Token) -> ServiceResult<TokenPlaces> {
+    async fn search(&self, token: &Token) -> ServiceResult<TokenAttempts> {
         let search = self.replica.read(Consistency::Linearizable, |table, _| table.token_search()).await?;
         let permit = tokio::time::timeout(SEARCH_QUEUE_TIMEOUT, self.token_searches.wait(&[])).await;
         let permit = permit.map_err(|_| self.replica.overloaded(Overload::TokenSearches))?;

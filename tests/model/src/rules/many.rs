@@ -52,7 +52,7 @@ impl Model {
             self.ends_of_many.iter().filter(|end| end.0 == new.key && end.3 + TOMBSTONE_TTL_MS > self.now);
         let is_final = ends.any(|end| end.1 != Cause::Abandoned);
         for item in new.items.iter() {
-            let (lock, key) = (&item.place.lock, &item.place.key);
+            let (lock, key) = (&item.part.lock, &item.part.key);
             let known = self.find(key).filter(|_| is_final || !self.may_restart(key));
             let refused = match known.map(|at| &self.attempts[at].state) {
                 Some(State::Ended { cause, fence, .. }) => Some(rejection_for(*cause, *fence)),
@@ -71,19 +71,19 @@ impl Model {
     }
 
     fn acquire_many_new(&mut self, new: &AcquireMany) -> Outcome {
-        let is_free = |item: &Item| self.is_free_or_unused(&item.place.lock, item.share);
-        let busy = new.items.iter().find(|item| !is_free(item)).map(|item| item.place.lock.clone());
+        let is_free = |item: &Item| self.is_free_or_unused(&item.part.lock, item.share);
+        let busy = new.items.iter().find(|item| !is_free(item)).map(|item| item.part.lock.clone());
         if let Some(lock) = busy.as_ref().filter(|_| new.wait.ms() == 0) {
             return Err(at(lock, self.held(lock)));
         }
-        let wanted: Vec<_> = new.items.iter().map(|item| (&item.place.lock, item.share)).collect();
+        let wanted: Vec<_> = new.items.iter().map(|item| (&item.part.lock, item.share)).collect();
         let which = if busy.is_some() { QuotaKind::Waits } else { QuotaKind::Holds };
         self.check_quota(&new.owner, which, wanted.len())?;
         if busy.is_some() && self.closes_a_cycle(&Party::of(&new.owner, None), &wanted) {
             return Err(Rejection::Deadlock { cycle: Vec::new() });
         }
         self.ends_of_many.retain(|end| (end.0, end.1) != (new.key, Cause::Abandoned) || self.version.0 < 2);
-        for Item { place: target, share } in new.items.iter() {
+        for Item { part: target, share } in new.items.iter() {
             self.attempts.retain(|attempt| attempt.asked.key != target.key);
             let is_used = self.is_used(&target.lock);
             self.limits.retain(|(lock, _)| is_used || *lock != target.lock);
@@ -92,7 +92,7 @@ impl Model {
             }
             self.numbers += 1;
             let origins =
-                if busy.is_some() || target == &new.items.first().place { vec![new.origin] } else { vec![] };
+                if busy.is_some() || target == &new.items.first().part { vec![new.origin] } else { vec![] };
             self.attempts.push(Attempt {
                 number: self.numbers,
                 asked: single(new, target),
@@ -119,7 +119,7 @@ impl Model {
         let is_same = |item: &Item| {
             known.iter().any(|at| {
                 let Attempt { asked, share, .. } = &self.attempts[*at];
-                let is_ours = asked.key == item.place.key && *share == item.share;
+                let is_ours = asked.key == item.part.key && *share == item.share;
                 is_ours && asked.owner == new.owner && asked.ttl == new.ttl
             })
         };
@@ -145,7 +145,7 @@ impl Model {
     }
 
     fn repeat_held_many(&mut self, new: &AcquireMany, known: &[usize]) -> Outcome {
-        for Item { place: target, share } in new.items.iter() {
+        for Item { part: target, share } in new.items.iter() {
             let found = self.find(&target.key).map(|at| &self.attempts[at]);
             let why = match found.map(|attempt| (attempt, &attempt.state)) {
                 Some((attempt, State::Holds(hold))) if attempt.many == Some(new.key) => {
@@ -167,14 +167,14 @@ impl Model {
     }
 
     fn are_in_order(&self, new: &AcquireMany, known: &[usize]) -> bool {
-        let asked: Vec<_> = new.items.iter().map(|item| item.place.key).collect();
+        let asked: Vec<_> = new.items.iter().map(|item| item.part.key).collect();
         asked == known.iter().map(|at| self.attempts[*at].asked.key).collect::<Vec<_>>()
     }
 
     /// The response for a live attempt.
     fn many_outcome(&mut self, new: &AcquireMany) -> Outcome {
         let parts = self.live_parts(&new.key);
-        let first = *parts.first().ok_or_else(|| self.quota_rejection(&new.items.first().place.key))?;
+        let first = *parts.first().ok_or_else(|| self.quota_rejection(&new.items.first().part.key))?;
         if self.attempts[first].holds() {
             let is_only_call = self.attempts[first].origins == [new.origin];
             for part in &parts {
@@ -183,14 +183,14 @@ impl Model {
             if is_only_call {
                 self.attempts[first].origins.push(new.origin);
             }
-            let targets: Vec<_> = new.items.iter().map(|item| item.place.clone()).collect();
+            let targets: Vec<_> = new.items.iter().map(|item| item.part.clone()).collect();
             return Ok(self.granted_many(&targets));
         }
         if new.wait.ms() == 0 {
             self.end(first, Cause::WaitTimeout);
             let mut items = new.items.iter();
-            let is_free = |item: &Item| self.is_free_or_unused(&item.place.lock, item.share);
-            let busy = items.find(|item| !is_free(item)).map(|item| &item.place.lock);
+            let is_free = |item: &Item| self.is_free_or_unused(&item.part.lock, item.share);
+            let busy = items.find(|item| !is_free(item)).map(|item| &item.part.lock);
             return Err(busy.map_or(Rejection::NotHolder, |lock| at(lock, self.held(lock))));
         }
         let ahead = |part: &usize| {

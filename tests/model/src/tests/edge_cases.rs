@@ -25,7 +25,7 @@ fn attempt(person: u8, node: u64) -> Acquire {
 fn multi_lock_request(node: u64) -> Op {
     let Acquire { key, owner, ttl, wait, origin, .. } = attempt(2, node);
     let items = [1, 0].map(|lock: u8| Item {
-        place: AttemptRef { lock: lock_name(lock.into()), key: AttemptKey([10 + lock; 16]) },
+        part: AttemptRef { lock: lock_name(lock.into()), key: AttemptKey([10 + lock; 16]) },
         share: Share::Exclusive,
     });
     let items = LockList::new(items.into()).unwrap();

@@ -212,7 +212,7 @@ impl ManyTarget {
 
     fn acquire(&self, wait: usize, origin: Origin, conflict: usize) -> AcquireMany {
         let item = |who: Target| Item {
-            place: AttemptRef { lock: who.lock(), key: who.key() },
+            part: AttemptRef { lock: who.lock(), key: who.key() },
             share: if conflict == 4 { permits(2, 1) } else { who.share() },
         };
         AcquireMany {

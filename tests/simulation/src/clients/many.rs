@@ -32,7 +32,7 @@ impl ManySpec {
         let first = self.first();
         // All parts share one owner label.
         let owner = AttemptSpec { attempt: self.key, ..*first }.owner();
-        let item = |spec: &AttemptSpec| Item { place: attempt_ref(spec), share: spec.share };
+        let item = |spec: &AttemptSpec| Item { part: attempt_ref(spec), share: spec.share };
         let items = several(self.specs.iter().map(item).collect());
         ManyAttempt {
             key: self.key,

@@ -34,8 +34,8 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Requested<'_>> {
     });
     let of_many = many.into_iter().flat_map(|many| {
         many.items.iter().map(|item| Requested {
-            lock: &item.place.lock,
-            key: item.place.key,
+            lock: &item.part.lock,
+            key: item.part.key,
             share: item.share,
             origin: many.origin,
         })
@@ -66,7 +66,7 @@ impl<'a> Asked<'a> {
                     asked.sessions.extend(on.session.map(|session| (on.acquire.key, session.id)));
                 }
                 Op::AcquireMany(many) if !asked.parts.contains_key(&many.key) => {
-                    let parts: Vec<_> = many.items.iter().map(|item| &item.place).collect();
+                    let parts: Vec<_> = many.items.iter().map(|item| &item.part).collect();
                     asked.whole.extend(parts.iter().map(|part| (part.key, many.key)));
                     asked.parts.insert(many.key, parts);
                 }

@@ -80,7 +80,7 @@ pub(crate) async fn start_many<R: Runtime>(
     inner.check_serving()?;
     inner.check_may_add_state()?;
     let ManyAttempt { key, items, owner, ttl, wait, caller } = attempt;
-    let (call, notices) = AcquireCall::begin(inner, items.first().place.clone(), wait);
+    let (call, notices) = AcquireCall::begin(inner, items.first().part.clone(), wait);
     let op =
         Op::AcquireMany(AcquireMany { key, items: items.clone(), owner, ttl, wait, origin: call.origin });
     let op = call.inner.as_caller(caller, op);

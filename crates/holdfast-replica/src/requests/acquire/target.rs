@@ -48,7 +48,7 @@ impl Target for LockList<Item> {
                 WaitOutcome::Ended(changed_limit(table, self))
             }
             WaitOutcome::Ended(rejection @ Rejection::WrongCluster { .. }) => {
-                let foreign = self.iter().find_map(|item| table.check_owned(&item.place.lock).err());
+                let foreign = self.iter().find_map(|item| table.check_owned(&item.part.lock).err());
                 WaitOutcome::Ended(foreign.unwrap_or(rejection))
             }
             WaitOutcome::Ended(rejection) => WaitOutcome::Ended(rejection),
@@ -60,10 +60,10 @@ impl Target for LockList<Item> {
 fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> WaitOutcome<ManyGrant> {
     let mut fences = Vec::new();
     let mut slots = Vec::new();
-    for Item { place, .. } in items.iter() {
-        match table.attempt_state(&place.lock, &place.key) {
+    for Item { part, .. } in items.iter() {
+        match table.attempt_state(&part.lock, &part.key) {
             AttemptState::Held(grant) => {
-                fences.push((place.lock.clone(), grant.fence));
+                fences.push((part.lock.clone(), grant.fence));
                 if !grant.slots.is_empty() {
                     slots.push((grant.fence, grant.slots));
                 }
@@ -80,8 +80,8 @@ fn all_of(table: &LockTable, items: &LockList<Item>, first: &Grant) -> WaitOutco
 
 /// Finds the lock whose permit limit changed during the wait.
 fn changed_limit(table: &LockTable, items: &LockList<Item>) -> Rejection {
-    let limit = |item: &Item| table.limit_of(&item.place.lock);
+    let limit = |item: &Item| table.limit_of(&item.part.lock);
     let changed = items.iter().find(|item| item.share.limit() != limit(item)).unwrap_or(items.first());
     let why = Rejection::LimitConflict { limit: limit(changed) };
-    Rejection::Of { lock: changed.place.lock.clone(), why: Box::new(why) }
+    Rejection::Of { lock: changed.part.lock.clone(), why: Box::new(why) }
 }

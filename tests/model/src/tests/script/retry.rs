@@ -62,7 +62,7 @@ impl Retry {
 
 fn items_of(model: &Model, at: usize) -> LockList<Item> {
     let items = model.parts_of(at).into_iter().map(|part| &model.attempts[part]).map(|part| Item {
-        place: AttemptRef { lock: part.asked.lock.clone(), key: part.asked.key },
+        part: AttemptRef { lock: part.asked.lock.clone(), key: part.asked.key },
         share: part.share,
     });
     LockList::new(items.collect()).unwrap()
