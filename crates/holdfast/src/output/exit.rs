@@ -14,7 +14,7 @@ use super::{duration, outage};
 pub(crate) const OTHER: u8 = 1;
 /// The command line, the environment or a request cannot be used (`EX_USAGE`).
 pub(crate) const USAGE: u8 = 64;
-/// The cluster cannot be reached or has no leader (`EX_UNAVAILABLE`).
+/// The cluster cannot be reached, has no leader, or has no space (`EX_UNAVAILABLE`).
 pub(crate) const UNREACHABLE: u8 = 69;
 /// The system cannot do what is needed (`EX_OSERR`).
 pub(crate) const SYSTEM: u8 = 71;
@@ -33,7 +33,7 @@ Exit status:
   0   success
   1   any other error
   64  the command line or the request is not valid
-  69  the cluster cannot be reached or has no leader
+  69  the cluster cannot be reached, has no leader, or is out of disk space or memory
   75  the lock is busy, the wait timed out or would deadlock, the run is already done (--once), or a quota is exceeded
   76  the lock or session is not held: it expired, was released or revoked, or belongs to another client
   77  access is denied: check the certificate, API key and permissions";

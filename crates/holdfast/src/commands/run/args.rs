@@ -21,7 +21,7 @@ processes that have left the group are stopped too, except for daemons.
 
 Exit status: CMD's own (128+n if signal n ended it, 126 if it cannot be run, 127 if there is no such command), or
   64  the command line or the request is not valid
-  69  the cluster cannot be reached or has no leader
+  69  the cluster cannot be reached, has no leader, or is out of disk space or memory
   71  a system error occurred, for example no new process could be created
   75  the lock is busy (--no-wait), the wait timed out (for both, see --busy-exit) or would deadlock, or a quota
       is exceeded; CMD was not run
