@@ -121,7 +121,7 @@ def test_a_node_with_another_redis_or_none_serves_nothing(migration, keep):
 def test_a_cluster_with_keys_forwards_only_after_a_hand_back(migration):
     migration.old.start(OLD_REDIS)
     migration.restart(migration.ports)
-    eventually("the take", lambda: migration.ports[0].ask("SET", "lock:job", "ours"))
+    eventually("the Redis lock", lambda: migration.ports[0].ask("SET", "lock:job", "ours"))
     migration.restart(migration.ports, migration.flag)
     migration.wait_for_problem("does NOT forward")
     migration.wait_until_served()

@@ -11,7 +11,7 @@ use crate::journal::Journal;
 use crate::key_history::{KeyAction, KeyRecord, KeyResult};
 
 const ONE_HOLDER: &str = "a key and a lock of one name exclude each other";
-const LASTS: &str = "a key keeps its token from its take to its release or its TTL";
+const LASTS: &str = "a Redis lock keeps its token until it is released or expires";
 pub(super) const SERVES_WAITERS: &str = "a waiter is granted when the hold or the key goes";
 
 pub(crate) fn check(journal: &Journal, records: &[KeyRecord]) -> Vec<Violation> {
