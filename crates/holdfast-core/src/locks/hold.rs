@@ -83,7 +83,7 @@ impl Hold {
     }
 
     /// Removes an abandoned call. Returns true if no other call has delivered the grant or can deliver it.
-    pub(crate) fn is_given_up_by(&mut self, origin: Origin) -> bool {
+    pub(crate) fn abandon_call(&mut self, origin: Origin) -> bool {
         match self.unclaimed_mut() {
             Some(unclaimed) => unclaimed.origins.remove(origin),
             None => self.delivered_to.get() == Some(origin),

@@ -56,7 +56,7 @@ impl LockTable {
         let ticket = self.indexes.waits.ticket(key);
         let Some(record) = self.lock_mut(lock) else { return Ok(CommandOutput::Done) };
         let is_given_up = match record.hold_mut(key) {
-            Some(hold) => hold.is_given_up_by(origin),
+            Some(hold) => hold.abandon_call(origin),
             None => ticket
                 .and_then(|ticket| record.waiter_mut(ticket))
                 .is_some_and(|waiter| waiter.origins.remove(origin)),

@@ -78,7 +78,7 @@ impl LockTable {
     pub(crate) fn abandon_many(&mut self, many: &MultiLock, origin: Origin) {
         let first = &many.parts[0];
         if self.hold(first).is_some() {
-            if self.hold_mut(first).is_given_up_by(origin) {
+            if self.hold_mut(first).abandon_call(origin) {
                 for AttemptRef { lock, key } in &many.parts {
                     self.give_up(lock, key, Cause::Abandoned);
                 }

@@ -62,11 +62,11 @@ impl Service {
     ) -> ServiceResult<GrantMany> {
         self.run(context, Operation::RenewMany, Scope::Any, || async move {
             let has_names = names.is_some();
-            let mut renewed = self.renew_places(context, &token, named(names, &token)?, ttl).await;
+            let mut renewed = self.renew_attempts(context, &token, named(names, &token)?, ttl).await;
             if !has_names && renewed.as_ref().is_err_and(|error| error.code() == ErrorCode::NotHolder) {
                 let TokenAttempts { holds, ended, .. } = self.search(&token).await?;
                 if let Some(found) = to_lock_list([holds, ended].concat())? {
-                    renewed = self.renew_places(context, &token, Some(found), ttl).await;
+                    renewed = self.renew_attempts(context, &token, Some(found), ttl).await;
                 }
             }
             Ok(grant_many(token, &renewed?))
@@ -74,7 +74,7 @@ impl Service {
         .await
     }
 
-    async fn renew_places(
+    async fn renew_attempts(
         &self,
         context: &RequestContext,
         token: &Token,
