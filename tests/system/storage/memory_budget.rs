@@ -8,6 +8,8 @@ use serde_json::{Value, json};
 
 const HOUR_MS: u64 = 3_600_000;
 const BUDGET: &str = "HOLDFAST_TABLE_MAX_MEMORY";
+/// Grows the table, because it signals the next waiter.
+const RELEASE: &str = "redis.call('lpush', KEYS[2], 1) return redis.call('del', KEYS[1])";
 
 async fn start(cluster: &Cluster, budgets: [&str; 3]) {
     for (node, budget) in cluster.nodes().iter().zip(budgets) {
@@ -115,7 +117,6 @@ async fn the_smallest_budget_applies_while_its_voter_responds() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cache_gets_a_warning_and_then_oom_while_redis_locks_are_renewed_and_released() {
-    const RELEASE: &str = "redis.call('lpush', KEYS[2], 1) return redis.call('del', KEYS[1])";
     let args = vec!["--table-max-memory".into(), "100KiB".into()];
     let cluster = Setup { args, ..Setup::nodes(1) }.with_redis().start().await;
     let (client, mut redis) = (cluster.client(1), cluster.node(1).redis().await);
@@ -137,4 +138,28 @@ async fn a_cache_gets_a_warning_and_then_oom_while_redis_locks_are_renewed_and_r
     assert_eq!(redis.call(&["EVAL", RELEASE, "2", "lock", "signal"]).await.number(), 1);
     assert_eq!(redis.ask("DEL a").await.number(), 1);
     assert_eq!(redis.ask("SET other token NX PX 600000").await, "OK");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cache_that_overwrites_its_keys_cannot_use_up_the_room_for_releases() {
+    let args = vec!["--table-max-memory".into(), "100KiB".into()];
+    let cluster = Setup { args, ..Setup::nodes(1) }.with_redis().start().await;
+    let mut redis = cluster.node(1).redis().await;
+    assert_eq!(redis.ask("SET lock token NX PX 600000").await, "OK");
+    assert_eq!(redis.ask("SET permits 9").await, "OK");
+    let keys: Vec<_> = (0..30).map(|number| format!("cache:{number}")).collect();
+    for key in &keys {
+        assert_eq!(redis.ask(&format!("SET {key} v NX PX 600000")).await, "OK");
+    }
+
+    let mut is_rejected = false;
+    for (step, key) in (1..=15).flat_map(|step| keys.iter().map(move |key| (step, key))) {
+        is_rejected = redis.call(&["SET", key, &"v".repeat(step * 3_000), "KEEPTTL"]).await != "OK";
+        if is_rejected {
+            break;
+        }
+    }
+    assert!(is_rejected && cluster.client(1).metric("holdfast_table_bytes").await > Some(f64::from(1 << 20)));
+    assert_eq!(redis.ask("INCR permits").await.number(), 10);
+    assert_eq!(redis.call(&["EVAL", RELEASE, "2", "lock", "signal"]).await.number(), 1);
 }

@@ -43,10 +43,9 @@ impl Draft {
         match self.overlay.bytes.saturating_sub(self.source.bytes) {
             0 => Growth::None,
             _ if self.command > 1 => Growth::NewState,
-            added if added <= COUNTER_BYTES_MAX => Growth::ForHolder,
-            added if added <= RELEASE_BYTES_MAX && (self.changes_a_redis_lock() || self.deletes_a_key()) => {
-                Growth::ForHolder
-            }
+            added if added > RELEASE_BYTES_MAX => Growth::NewState,
+            added if added <= COUNTER_BYTES_MAX || self.deletes_a_redis_lock() => Growth::ForRelease,
+            _ if self.changes_a_redis_lock() || self.deletes_a_key() => Growth::ForHolder,
             _ => Growth::NewState,
         }
     }
@@ -55,6 +54,10 @@ impl Draft {
     pub fn memory_of_import(&self) -> u64 {
         let written = self.overlay.written.iter();
         written.filter_map(|(key, entry)| Some(entry.as_ref()?.memory(key) + ORIGINAL_BYTES)).sum()
+    }
+
+    fn deletes_a_redis_lock(&self) -> bool {
+        self.overlay.written.iter().any(|(key, entry)| entry.is_none() && self.taker(key).is_some())
     }
 
     fn deletes_a_key(&self) -> bool {

@@ -41,7 +41,9 @@ impl TableMemory {
 pub enum Growth {
     /// The command only changes, replaces or removes what the table has.
     None,
-    /// An existing holder needs a few more bytes, for example to signal its release.
+    /// A release needs a few more bytes, for example to signal the next waiter.
+    ForRelease,
+    /// An existing holder needs a few more bytes, for example for a longer value.
     ForHolder,
     /// The command may add a lock, a waiter, a session or data.
     NewState,

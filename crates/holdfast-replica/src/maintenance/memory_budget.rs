@@ -26,9 +26,9 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// A voter's report applies for this long, so that a busy voter stays protected if it misses a few requests.
 const REPORT_TTL: Duration = Duration::from_secs(10);
 const WARNING_PERCENT: u64 = 80;
-/// Holders may grow a full table by this fraction of the budget.
-const HEADROOM_DIVISOR: u64 = 32;
-const HEADROOM_BYTES_MIN: u64 = 1 << 20;
+const HOLDER_ALLOWANCE: Allowance = Allowance { budget_divisor: 32, bytes_min: 1 << 20 };
+/// This is the larger one, so that other writes cannot use up the room for releases.
+const RELEASE_ALLOWANCE: Allowance = Allowance { budget_divisor: 8, bytes_min: 8 << 20 };
 
 /// The budget that this node enforces.
 pub(crate) struct MemoryBudget {
@@ -94,8 +94,9 @@ impl MemoryBudget {
         };
         match growth() {
             Growth::None => Ok(()),
-            Growth::ForHolder if self.headroom.admit(usage) => Ok(()),
-            Growth::ForHolder | Growth::NewState => {
+            Growth::ForRelease if self.headroom.admit(usage, RELEASE_ALLOWANCE) => Ok(()),
+            Growth::ForHolder if self.headroom.admit(usage, HOLDER_ALLOWANCE) => Ok(()),
+            Growth::ForRelease | Growth::ForHolder | Growth::NewState => {
                 Err(RequestError::TableFull { node: usage.budget.node, budget_bytes: usage.budget.bytes })
             }
         }
@@ -135,6 +136,13 @@ struct Headroom {
     start_bytes: AtomicU64,
 }
 
+/// How far one kind of command may grow a full table.
+#[derive(Clone, Copy)]
+struct Allowance {
+    budget_divisor: u64,
+    bytes_min: u64,
+}
+
 impl Headroom {
     fn new() -> Self {
         Self { start_bytes: u64::MAX.into() }
@@ -144,9 +152,9 @@ impl Headroom {
         self.start_bytes.store(u64::MAX, Ordering::Relaxed);
     }
 
-    fn admit(&self, Usage { bytes, budget }: Usage) -> bool {
+    fn admit(&self, Usage { bytes, budget }: Usage, allowance: Allowance) -> bool {
         let used = bytes.saturating_sub(self.start_bytes.fetch_min(bytes, Ordering::Relaxed));
-        used < (budget.bytes / HEADROOM_DIVISOR).max(HEADROOM_BYTES_MIN)
+        used < (budget.bytes / allowance.budget_divisor).max(allowance.bytes_min)
     }
 }
 
@@ -158,7 +166,10 @@ mod tests {
     fn holders_have_bounded_headroom_however_far_the_table_is_over_its_budget() {
         let headroom = Headroom::new();
         let admit = |mib: u64| {
-            headroom.admit(Usage { bytes: mib << 20, budget: Budget { bytes: 128 << 20, node: 1 } })
+            headroom.admit(
+                Usage { bytes: mib << 20, budget: Budget { bytes: 128 << 20, node: 1 } },
+                HOLDER_ALLOWANCE,
+            )
         };
         assert_eq!([300, 303, 304].map(admit), [true, true, false]);
         assert_eq!([128, 131, 132].map(admit), [true, true, false]);
