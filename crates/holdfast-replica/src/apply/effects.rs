@@ -41,6 +41,8 @@ pub(crate) struct Effects {
     pub(crate) last_event: Watched<u64>,
     /// The table's estimated memory.
     pub(crate) table_bytes: AtomicU64,
+    /// Its highest value, including the replay at startup. The housekeeper resets it.
+    pub(crate) table_bytes_peak: AtomicU64,
     pub(crate) pacing: Arc<Pacing>,
     pub(crate) version: Watched<ClusterVersion>,
     pub(crate) access: Watched<AccessPolicy>,
@@ -59,6 +61,7 @@ impl Effects {
             schedule: Watched::new(Schedule::default()),
             last_event: Watched::new(0),
             table_bytes: 0.into(),
+            table_bytes_peak: 0.into(),
             pacing,
             version: Watched::new(ClusterVersion::FIRST),
             access: Watched::new(AccessPolicy::default()),
@@ -84,7 +87,9 @@ impl Effects {
     fn advance(&self, position: Position, table: &LockTable) {
         // Publish the policy first, so that a node that reports an index already enforces the policy at that index.
         self.publish_access(table);
-        self.table_bytes.store(table.memory().total(), Ordering::Relaxed);
+        let table_bytes = table.memory().total();
+        self.table_bytes.store(table_bytes, Ordering::Relaxed);
+        self.table_bytes_peak.fetch_max(table_bytes, Ordering::Relaxed);
         self.progress.change(|progress| {
             if position.term != progress.position.term {
                 progress.term_before = progress.position.term;

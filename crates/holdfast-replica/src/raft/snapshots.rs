@@ -1,8 +1,9 @@
 //! Builds, stores and loads snapshots for openraft.
 //!
 //! A snapshot holds the lock table and the membership at one log index, so that the log up to that index can be purged.
-//! `maintenance::background` requests one when the log has outgrown the previous snapshot. The table uses persistent
-//! data structures, so the builder takes a cheap copy and writes it in chunks while new entries are being applied.
+//! `maintenance::background` requests one when the log has outgrown the previous snapshot, or the table has shrunk by
+//! half. The table uses persistent data structures, so the builder takes a cheap copy and writes it in chunks while new
+//! entries are being applied.
 //!
 //! If a follower needs entries that were purged, the leader sends it the snapshot chunk by chunk (`raft::network`). The
 //! follower writes the chunks to its own file, and then replaces its table.

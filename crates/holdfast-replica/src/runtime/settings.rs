@@ -28,6 +28,7 @@ pub struct Housekeeping {
     /// The interval of the periodic checks.
     pub every: Duration,
     /// A snapshot is due when the log since the last one exceeds both this and that snapshot's size.
+    /// One is also due when the table has shrunk by more than both this and its current size.
     pub snapshot_log_bytes_min: u64,
     /// Log bytes that a purge keeps for lagging followers.
     pub log_kept_bytes: u64,

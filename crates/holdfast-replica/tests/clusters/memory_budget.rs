@@ -77,3 +77,18 @@ async fn an_idle_leader_appends_entries_only_for_a_large_backlog_of_tombstones()
         assert_eq!(after.table_memory.total() < before.table_memory.total() / 2, is_pruned);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_node_replaces_the_snapshot_of_a_table_that_has_shrunk() {
+    let nodes = cluster_with_budget(1 << 30, VersionRange::SUPPORTED).await;
+    let leaked = |number| Attempt { ttl: Ttl::from_ms(5_000).unwrap(), ..numbered(number) };
+    join_all((0..2_000).map(|number| grant(&nodes[0].replica, leaked(number)))).await;
+    advance(2_000).await;
+    let full = nodes[0].replica.status();
+    assert!(full.snapshot_index > 0);
+
+    advance(TOMBSTONE_TTL_MS + 10_000).await;
+    for node in &nodes {
+        assert!(node.replica.status().snapshot_index > full.applied_index);
+    }
+}
