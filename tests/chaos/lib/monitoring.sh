@@ -93,6 +93,10 @@ expect_equal_replicas() {
       fail "node $node reports a replica mismatch: $found"
     fi
   done
+  # A short scenario can end before the nodes have compared their tables.
+  found=$(for node in $(nodes); do ask "$node" /debug/digest || true; done |
+    jq --slurp --compact-output 'group_by(.applied_index)[] | select(unique_by(.digest) | length > 1)')
+  [[ -z $found ]] || fail "the nodes have different digests at the same log index: $found"
 }
 
 is_judged() { [[ $COMPOSE == no ]] && grep -qE 'expect_(unhealthy|alert)' "tests/chaos/scenarios/$1"; }
