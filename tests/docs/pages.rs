@@ -91,6 +91,26 @@ async fn the_script_of_the_page_locks_itself() {
 }
 
 #[tokio::test]
+async fn leaked_locks_are_found_and_freed_as_the_page_shows() {
+    let Some(_) = require_program("jq") else { return };
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    terminal.replace("--limit 1000", "--limit 2");
+    let leak = "for n in 1 2 3; do holdfast acquire mail/$n --ttl 1h --owner web-1:$n; done
+        for n in 1 2 3 4; do holdfast acquire order-$n --ttl 1h --owner pod-$n; done
+        for owner in web-10 web-1:1 web-1; do holdfast session open --ttl 1h --owner $owner; done
+        holdfast acquire db --ttl 1h --owner web-10";
+    terminal.run(leak, "").unwrap();
+
+    let block = |containing| block_of("docs/operate/memory.md", "sh", containing);
+    terminal.run(&format!("{} | grep ' 3 holds web-1$'", block("all_pages")), "").unwrap();
+    terminal.run(&format!("{} | grep ' 4 order$'", block("match(")), "").unwrap();
+    terminal.run(&format!("{}\n{}", block("force-end"), block("startswith")), "").unwrap();
+    terminal.run("holdfast list --json | jq -e '[.locks[].name] == [\"db\"]'", "").unwrap();
+    terminal.run("holdfast session list --json | jq -e '[.sessions[].owner] == [\"web-10\"]'", "").unwrap();
+}
+
+#[tokio::test]
 async fn a_history_is_recorded_and_checked_as_the_page_shows() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
