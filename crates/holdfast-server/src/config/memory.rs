@@ -36,7 +36,7 @@ impl TableBudget {
     }
 
     /// Two tables must fit, because a follower loads the leader's snapshot before it drops its own table. The third
-    /// share is the margin that `scripts/bench memory-budget` shows to be necessary at that moment.
+    /// share is for clients, log entries and snapshots in progress (docs/design/memory-budget.md).
     fn within(self, limit: Option<u64>) -> Option<u64> {
         match self {
             Self::Derived { nodes } => {
