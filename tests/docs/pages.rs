@@ -104,7 +104,7 @@ async fn leaked_locks_are_found_and_freed_as_the_page_shows() {
 
     let block = |containing| block_of("docs/operate/memory.md", "sh", containing);
     terminal.run(&format!("{} | grep ' 3 holds web-1$'", block("all_pages")), "").unwrap();
-    terminal.run(&format!("{} | grep ' 4 order$'", block("match(")), "").unwrap();
+    terminal.run(&format!("{} | grep -cE ' 4 (name order|owner pod)$'", block("grep -o")), "2\n").unwrap();
     terminal.run(&format!("{}\n{}", block("force-end"), block("startswith")), "").unwrap();
     terminal.run("holdfast list --json | jq -e '[.locks[].name] == [\"db\"]'", "").unwrap();
     terminal.run("holdfast session list --json | jq -e '[.sessions[].owner] == [\"web-10\"]'", "").unwrap();
