@@ -36,13 +36,33 @@ build_generator() {
 
 generator() { "${BENCH_GENERATOR:-$TARGET/release/bench-peers}" "$@"; }
 
-# Builds Holdfast and the load generator, and sets WORK to a directory that is removed on exit.
-prepare() {
-  build_program
-  build_generator
+# Builds WORK/bench-fleet, with the Go client of the commit BENCH_CLIENT if that is set.
+build_fleet_generator() {
+  local client=$PWD/clients/go commit
+  command -v go >/dev/null || fail 'the fleet benchmark needs Go: run scripts/install-deps'
+  if [[ -n ${BENCH_CLIENT:-} ]]; then
+    commit=$(git rev-parse --quiet --verify "$BENCH_CLIENT^{commit}") || fail "BENCH_CLIENT is not a commit: $BENCH_CLIENT"
+    client=$CACHE/go-client-$commit
+    mkdir -p "$client"
+    git archive "$commit:clients/go" | tar --extract --touch --directory "$client"
+  fi
+  VERSIONS+=("Go client=${BENCH_CLIENT:-working tree}")
+  go -C benches/fleet mod edit -replace "holdfast.example/holdfast=$client" -print >"$WORK/fleet.mod"
+  CGO_ENABLED=0 GOWORK=off go -C benches/fleet build -buildvcs=false -modfile "$WORK/fleet.mod" -o "$WORK/bench-fleet"
+}
+
+# Sets WORK to a directory that is removed on exit.
+create_work_directory() {
   mkdir -p "$TARGET" "$CACHE"
   WORK=$(mktemp -d "$TARGET/bench.XXXXXX")
   trap 'rm -rf --one-file-system "$WORK"' EXIT
+}
+
+# Builds Holdfast and the load generator, and creates WORK.
+prepare() {
+  build_program
+  build_generator
+  create_work_directory
   # Each client has its own connection, a Redlock client three.
   ulimit -n "$(ulimit -Hn)"
 }

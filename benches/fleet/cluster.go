@@ -1,0 +1,106 @@
+package main
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+type security int
+
+const (
+	plaintext security = iota
+	mutualTLS
+)
+
+type cluster struct {
+	options  options
+	security security
+	nodes    []*node     // In the order of the clients' endpoints. The first one starts as the leader.
+	tls      *tls.Config // For the clients. It is nil without TLS.
+}
+
+func newCluster(o options, s security) *cluster {
+	c := &cluster{options: o, security: s, nodes: []*node{{id: 1}, {id: 2}, {id: 3}}}
+	var members []string
+	for _, n := range c.nodes {
+		members = append(members, fmt.Sprintf("%d=%s", n.id, n.address(localHost, peerPort)))
+	}
+	for _, n := range c.nodes {
+		n.core = o.NodeCore
+		n.args = []string{
+			o.Binary, "serve", "--node-id", fmt.Sprint(n.id), "--data-dir", c.path(n.name() + "-data"),
+			"--initial-cluster", strings.Join(members, ","), "--peer-listen", n.address(localHost, peerPort),
+			"--listen", n.address("0.0.0.0", clientPort), "--advertise", c.url(n, localHost),
+			"--redis-listen", n.address("0.0.0.0", redisPort), "--health-listen", n.address(localHost, healthPort),
+			"--log-level", o.LogLevel,
+		}
+		if s == mutualTLS {
+			n.args = append(n.args, "--certs", c.path(n.name()))
+		}
+	}
+	return c
+}
+
+func (c *cluster) start() error {
+	if c.security == mutualTLS {
+		if err := c.createCertificates(); err != nil {
+			return err
+		}
+	}
+	if err := forEach(len(c.nodes), len(c.nodes), func(i int) error { return c.nodes[i].start() }); err != nil {
+		return err
+	}
+	return waitFor(func() error {
+		leader := slices.IndexFunc(c.nodes, func(n *node) bool { return n.expect("is_leader", 1) == nil })
+		if leader < 0 {
+			return errors.New("there is no leader")
+		}
+		c.nodes[0], c.nodes[leader] = c.nodes[leader], c.nodes[0]
+		return nil
+	})
+}
+
+func (c *cluster) close() {
+	for _, n := range c.nodes {
+		if n.command != nil {
+			_ = n.command.Process.Signal(syscall.SIGKILL)
+			_ = n.command.Wait()
+		}
+	}
+}
+
+func (c *cluster) path(names ...string) string {
+	return filepath.Join(c.options.Directory, filepath.Join(names...))
+}
+
+func (c *cluster) url(n *node, host string) string {
+	if c.security == mutualTLS {
+		return "https://" + n.address(host, clientPort)
+	}
+	return "http://" + n.address(host, clientPort)
+}
+
+// counters are totals since the cluster started, including the nodes that have stopped since.
+type counters struct{ handshakesCompleted, handshakesFailed, term int }
+
+func (c counters) merge(other counters) counters {
+	return counters{
+		c.handshakesCompleted + other.handshakesCompleted, c.handshakesFailed + other.handshakesFailed, max(c.term, other.term),
+	}
+}
+
+func (c *cluster) counters() (total counters, err error) {
+	for _, n := range c.nodes {
+		own, err := n.counters()
+		if err != nil {
+			return total, err
+		}
+		total = total.merge(own)
+	}
+	return total, nil
+}

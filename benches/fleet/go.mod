@@ -1,0 +1,7 @@
+module holdfast.example/bench-fleet
+
+go 1.25
+
+require holdfast.example/holdfast v0.0.0
+
+replace holdfast.example/holdfast => ../../clients/go
