@@ -1,8 +1,10 @@
 package main
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -10,20 +12,28 @@ const (
 	// silencePeriod must stay well below the 25 s after which a node disconnects a client that does not respond.
 	silencePeriod = 10 * time.Second
 	publishers    = 32
+	// Events come in groups, because an HTTP/1.1 connection buffers a limited number of chunks. An even trickle would
+	// keep the chunks small, and hide most of the memory that they can take.
+	requestsPerGroup = 5
+	locksPerRequest  = 50
+	eventsPerGroup   = 2 * requestsPerGroup * locksPerRequest
 )
 
 // silentWatchers watch one prefix, with a connection each, and then lose their network.
 type silentWatchers struct{ httpVersion int }
 
 func (s silentWatchers) run(c *cluster, o options) (result, error) {
-	leader, count, events := c.nodes[0], o.watcherCount(3000), scaled(o, 3000)
+	leader, count, groups := c.nodes[0], o.watcherCount(3000), max(1, scaled(o, 3000)/eventsPerGroup)
 	clients, err := c.openPool(clientPort, publishers)
 	if err != nil {
 		return result{}, err
 	}
 	causeEvents := func(period time.Duration) error {
-		return spread(events/2, publishers, period, func(i int) error {
-			return clients.use(func(c *conn) error { return c.pair(fmt.Sprint("watched-", i)) })
+		defer time.Sleep(period / time.Duration(groups)) // Gives the last group as much time as the others.
+		return spread(groups, 1, period, func(int) error {
+			return forEach(requestsPerGroup, publishers, func(i int) error {
+				return clients.use(func(c *conn) error { return acquireAndReleaseMany(c, fmt.Sprint("watched-", i)) })
+			})
 		})
 	}
 	if err := causeEvents(0); err != nil { // Keeps the node's first allocations out of the measurement.
@@ -47,13 +57,25 @@ func (s silentWatchers) run(c *cluster, o options) (result, error) {
 	}
 	return oneRow("Memory of watchers",
 		text("Watchers", "%d", count),
-		text("Events", "%d", events),
+		text("Events", "%d", groups*eventsPerGroup),
 		text("Idle (KiB each)", "%.1f", (idle-empty)/kib/float64(count)),
 		text("Silent (KiB more)", "%.1f", (peak-idle)/kib/float64(count)),
 		text("Kernel buffers (KiB more)", "%.1f", (socketBytes()-sockets)/kib/float64(count)),
 		text("Node's peak (MiB)", "%.0f", peak/mib),
 		text("Still connected", "%d", connections[0]-publishers),
 	), nil
+}
+
+func acquireAndReleaseMany(c *conn, prefix string) error {
+	locks, token := make([]string, locksPerRequest), rand.Text()
+	for i := range locks {
+		locks[i] = fmt.Sprintf(`{"name":"%s-%d"}`, prefix, i)
+	}
+	body := fmt.Sprintf(`{"token":%q,"locks":[%s]}`, token, strings.Join(locks, ","))
+	if err := waitFor(func() error { return c.post("/v1/acquire", body) }); err != nil {
+		return err
+	}
+	return waitFor(func() error { return c.post("/v1/release", fmt.Sprintf(`{"token":%q}`, token)) })
 }
 
 // open starts a stream, which its transport keeps open until the process exits.
