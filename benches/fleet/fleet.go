@@ -64,12 +64,13 @@ func (f *fleet) start() error {
 	for range f.shape.holders + f.shape.waiters {
 		f.members = append(f.members, &health{})
 	}
-	// Starting must not be a storm itself, so each client gets the time for three connections. Rounding up to whole
+	// Starting must not be a storm itself, so each client gets the time for four connections. Rounding up to whole
 	// renewal intervals spreads the renewals evenly.
-	ramp := 3 * f.cluster.options.ConnectionCost * time.Duration(f.shape.holders*f.shape.locksEach+f.shape.waiters)
+	cost := f.cluster.options.ConnectionCost
+	ramp := 4 * max(cost.Node, cost.Generator) * time.Duration(f.shape.holders*f.shape.locksEach+f.shape.waiters)
 	ramp = ramp.Truncate(f.ttl/3) + f.ttl/3
 	began := time.Now()
-	if err := spread(f.shape.holders, 256, ramp, f.startPair); err != nil {
+	if err := spread(f.shape.holders, 64, ramp, f.startPair); err != nil {
 		return err
 	}
 	err := waitFor(func() error {

@@ -73,7 +73,7 @@ func runAll(args []string) error {
 			row.Cells = slices.Insert(row.Cells, 0, text("Case", "%s", c.name))
 			rows = append(rows, row)
 		}
-		if r.ConnectionCost > 0 {
+		if r.ConnectionCost.Node > 0 {
 			o.ConnectionCost = r.ConnectionCost
 		}
 	}

@@ -42,7 +42,7 @@ type options struct {
 
 	GeneratorCore  int
 	NodeCore       int
-	ConnectionCost time.Duration
+	ConnectionCost connectionCost
 }
 
 func parseOptions(args []string) (options, []benchCase, error) {

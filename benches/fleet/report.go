@@ -15,7 +15,7 @@ const (
 // A result is what a case sends to the parent process.
 type result struct {
 	Rows           []row
-	ConnectionCost time.Duration // Zero unless the case measured it.
+	ConnectionCost connectionCost // Zero unless the case measured it.
 }
 
 // A row belongs to the table with the given title. All rows of a table have the same columns.

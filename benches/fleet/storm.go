@@ -20,7 +20,7 @@ type storm struct {
 }
 
 func (s storm) run(c *cluster, o options) (result, error) {
-	if o.ConnectionCost == 0 {
+	if o.ConnectionCost.Node == 0 {
 		return result{}, errors.New("cannot size the fleet, because the cost of a connection was not measured")
 	}
 	f := &fleet{cluster: c, shape: pairs(o.fleetSize()), host: localHost, ttl: cmp.Or(o.TTL, s.ttl, 10*time.Second)}

@@ -12,8 +12,11 @@ const (
 	referenceCost    = 1700 * time.Microsecond
 )
 
+// A connectionCost is the CPU time of one connection at each of its ends.
+type connectionCost struct{ Node, Generator time.Duration }
+
 func (o options) fleetSize() int {
-	return cmp.Or(o.Clients, int(referenceClients*referenceCost/o.ConnectionCost))
+	return cmp.Or(o.Clients, int(referenceClients*referenceCost/o.ConnectionCost.Node))
 }
 
 // measureConnectionCost measures the CPU time for an mTLS handshake, one request and closing the connection.
@@ -29,10 +32,13 @@ func measureConnectionCost(c *cluster, o options) (result, error) {
 		_, err = connection.get("/livez")
 		return err
 	})
-	o.ConnectionCost = max(cpuTime(pid)-nodeBefore, clockTick) / time.Duration(count)
+	o.ConnectionCost = connectionCost{
+		Node:      max(cpuTime(pid)-nodeBefore, clockTick) / time.Duration(count),
+		Generator: (cpuTime(os.Getpid()) - generatorBefore) / time.Duration(count),
+	}
 	r := oneRow("CPU time of a connection",
-		text("Node (ms)", "%.2f", milliseconds(o.ConnectionCost)),
-		text("Generator (ms)", "%.2f", milliseconds(cpuTime(os.Getpid())-generatorBefore)/float64(count)),
+		text("Node (ms)", "%.2f", milliseconds(o.ConnectionCost.Node)),
+		text("Generator (ms)", "%.2f", milliseconds(o.ConnectionCost.Generator)),
 		text("Fleet size", "%d", o.fleetSize()),
 		text("Busy loops", "%d", o.BusyLoops),
 	)
