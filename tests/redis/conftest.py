@@ -10,6 +10,7 @@ from typing import NamedTuple
 import pytest
 
 from clusters import Holdfast, Redis
+from locks import ESSENTIAL
 from migrations import Migration
 from servers import Address, RedisWithReplica, find_redis
 
@@ -24,6 +25,8 @@ class Cluster(NamedTuple):
 def pytest_runtest_setup(item):
     if not BINARY and item.get_closest_marker("holdfast_only"):
         pytest.skip("Redis differs here")
+    if ESSENTIAL and item.get_closest_marker("other_library"):
+        pytest.skip("--essential tests only redis-py and Redisson")
 
 
 @contextmanager

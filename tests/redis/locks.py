@@ -1,5 +1,6 @@
 """The common interface through which the tests use every lock library."""
 
+import os
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -8,6 +9,8 @@ from typing import Literal
 from servers import Address, eventually
 
 LONG_S = 600
+# Whether tests/redis/check was called with --essential.
+ESSENTIAL = os.environ.get("REDIS_ESSENTIAL") == "yes"
 
 # How clients reach the cluster: each at its own node, or by a list of all nodes, the Sentinels, or HAProxy.
 ROUTES = ("node", "list", "sentinels", "haproxy")
@@ -54,3 +57,8 @@ class Library:
     # If false, a late release or renewal affects the next holder, as it does in Redis.
     checks_token: bool = True
     has_ttl: bool = True
+
+
+def selected(libraries):
+    """Returns the libraries that this run tests."""
+    return [it for it in libraries if not ESSENTIAL or it.name.startswith(("redis-py/", "redisson/"))]

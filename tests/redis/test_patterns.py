@@ -85,7 +85,10 @@ def test_redissons_expired_permit_passes_on_and_its_former_holder_is_too_late(cl
 
 @pytest.mark.parametrize(
     "kind",
-    [redisson("two-permits"), partial(drivers.node, "redis-semaphore/two-permits")],
+    [
+        redisson("two-permits"),
+        pytest.param(partial(drivers.node, "redis-semaphore/two-permits"), marks=pytest.mark.other_library),
+    ],
     ids=["redisson", "redis-semaphore"],
 )
 def test_a_semaphore_admits_a_waiter_when_one_of_its_permits_returns(client, kind, threads):
@@ -117,6 +120,7 @@ def test_only_a_reader_of_distributedlock_extends_its_share(client):
     assert [reader.extend(), other.extend()] == [True, False]
 
 
+@pytest.mark.other_library
 def test_tooz_lists_a_group_and_its_members(client, name):
     first, second = (client(Tooz, node).coordinator for node in range(2))
     group = name.encode()
@@ -127,6 +131,7 @@ def test_tooz_lists_a_group_and_its_members(client, name):
     assert len(second.get_members(group).get()) == 2
 
 
+@pytest.mark.other_library
 def test_symfonys_readers_share_a_lock_that_a_writer_holds_alone(client):
     first, second, writer = (client(partial(php, "symfony/phpredis"), node) for node in range(3))
     assert [first.step("share"), second.step("share"), writer.take()] == [True, True, False]
@@ -145,6 +150,7 @@ def test_distributedlocks_semaphore_admits_as_many_as_it_has_permits(client):
     assert holders[2].take()
 
 
+@pytest.mark.other_library
 def test_node_redlock_takes_all_resources_or_none(nodes, name, keep):
     both = keep(drivers.node("node-redlock", Settings(nodes[:1], f"{name},{name}:b")))
     assert nodes[1].ask("SET", f"{name}:b", "another", "NX")
@@ -155,6 +161,7 @@ def test_node_redlock_takes_all_resources_or_none(nodes, name, keep):
     assert nodes[2].ask("EXISTS", name, f"{name}:b") == 2
 
 
+@pytest.mark.other_library
 def test_python_redis_lock_is_woken_although_its_client_abandons_and_repeats_the_wait(nodes, name, threads):
     holder = redis_lock.Lock(redis.Redis(*nodes[0]), name)
     assert holder.acquire()
@@ -190,7 +197,7 @@ def test_the_old_password_may_stay_in_the_url_of_an_open_cluster(nodes, name, pr
         ("redisson/lock", "{forced-braces}", ""),
         ("redisson/write", "forced:{tenant}:write", ""),
         ("redisson/fair", "{tenant}:forced-fair", ""),
-        ("spring/pub-sub", "forced-registry", ":job"),
+        pytest.param("spring/pub-sub", "forced-registry", ":job", marks=pytest.mark.other_library),
     ],
 )
 def test_a_subscribed_waiter_is_counted_and_woken_by_a_forced_release(cluster, client, name, threads, library, suffix):

@@ -1,5 +1,7 @@
 """Clients that know only the Sentinels' addresses follow the leader."""
 
+import pytest
+
 from libraries import REAL
 from libraries.drivers import Java
 from locks import Settings
@@ -33,6 +35,7 @@ def first_reply(library, call):
     return reply
 
 
+@pytest.mark.other_library
 def test_springs_election_has_one_leader_across_a_failover_and_a_resignation(machines, name, keep):
     settings = Settings(machines.addresses("sentinels", machines.leader()), name, ttl_s=20, route="sentinels")
     candidates = [keep(Java("spring/election", settings)) for _ in range(2)]

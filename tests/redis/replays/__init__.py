@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from locks import Library
+from locks import Library, selected
 
 from . import distributed_lock, handshakes, strings
 
@@ -14,7 +14,7 @@ def replay(name, lock, connect):
     return Library(f"replay/{name}", partial(lock, connect=connect), routes=("node",))
 
 
-REPLAYED = [
+REPLAYS = [
     replay("shedlock/jedis", strings.SetAndScripts, handshakes.jedis),
     replay("stackexchange", strings.StackExchange, DOTNET_RESP3),
     replay("stackexchange/watch", strings.StackExchangeWithWatch, DOTNET_RESP2),
@@ -22,3 +22,4 @@ REPLAYED = [
     replay("distributedlock/writer", distributed_lock.Writer, DOTNET_RESP2),
     replay("distributedlock/semaphore", distributed_lock.Semaphore, DOTNET_RESP3),
 ]
+REPLAYED = selected(REPLAYS)
