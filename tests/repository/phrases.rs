@@ -35,6 +35,11 @@ const MATCHED: &[(&str, &str, &str)] = &[
     ("rolling-restart", "crates/holdfast-server/src/routes/health.rs", "\"[-] "),
     ("rolling-restart", "crates/holdfast-server/src/routes/health.rs", "\"[!] {}: "),
     ("rolling-restart", "crates/holdfast-replica/src/requests/checks.rs", "\"certificates\""),
+    (
+        "rolling-restart",
+        "crates/holdfast-replica/src/maintenance/comparison/ledger.rs",
+        "the replicas differ at log index",
+    ),
     ("rolling-restart", "crates/holdfast-server/src/tls.rs", "previous files stay in use"),
     ("rolling-restart", "crates/holdfast-tls/src/expiry.rs", "has expired"),
     ("upgrades.md", "crates/holdfast-replica/src/start/open.rs", "\"the data directory is of a cluster"),

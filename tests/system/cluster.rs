@@ -14,6 +14,7 @@ mod recovery;
 mod replica_mismatch;
 mod restart;
 mod rollbacks;
+mod rolling_restart;
 mod standby;
 pub(crate) mod startup;
 mod status_polling;

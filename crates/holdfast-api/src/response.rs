@@ -396,6 +396,10 @@ pub struct Cluster {
     /// The health reasons that make a rolling restart unsafe.
     #[serde(default)]
     pub restart_blockers: Vec<String>,
+    /// Whether the responding node's lock table matched each other member's at their last comparison, by id. It lists only
+    /// the members that the node has compared since it started. Nodes older than 0.9.0 omit the field.
+    #[serde(default)]
+    pub replica_matches: BTreeMap<String, bool>,
     /// The members that are unreachable or not ready. Omitted if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unready_ids: Vec<u64>,

@@ -28,7 +28,8 @@ class Rollout(NamespaceTest):
         eventually("the controller has acted on the change", is_seen)
 
     def start_script(self, *options, variables=None):
-        command = [ROOT / "scripts/rolling-restart", "--kubernetes", "holdfast", "--namespace", self.namespace, *options]
+        command = [ROOT / "scripts/rolling-restart", "--kubernetes", "holdfast", "--namespace", self.namespace]
+        command += ["--skip-comparison", *options]
         env = environment() | (variables or {})
         script = subprocess.Popen(command, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         self.addCleanup(script.communicate)

@@ -1,12 +1,15 @@
 //! Nodes that have the same log, but different lock tables.
 
 use std::path::Path;
+use std::process::Stdio;
 use std::sync::Arc;
 
 use holdfast_core::{Batch, Op, SnapshotReader, StorageId, VersionRange};
 use holdfast_replica::storage::disk::DirectoryDisk;
 use holdfast_replica::storage::snapshot_files::SnapshotFiles;
-use holdfast_tests::{Attempt, Cluster, PATIENCE, eventually};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, eventually, holdfast};
+use serde_json::json;
+use tokio::process::Command;
 
 /// Applies a command that is not in the log to a stopped node's snapshot. All checksums stay valid.
 async fn alter_snapshot(data_dir: &Path) {
@@ -50,5 +53,33 @@ async fn every_node_reports_a_mismatch_and_keeps_serving() {
         assert!(client.metric(&age).await.is_some());
         node.ready(PATIENCE).await;
     }
+    assert_eq!(cluster.status(2).await.unwrap().0["replica_matches"], json!({"1": false, "3": true}));
     cluster.retrying_client(0).acquire(&Attempt::at("db")).await.ok();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rolling_restart_stops_after_the_first_node_if_its_table_has_changed() {
+    let cluster = Cluster::start(3).await;
+    let path = |name| cluster.directory().join(name);
+    let restarted = || std::fs::read_to_string(path("restarted")).unwrap_or_default();
+    let command = "touch down; echo {id} >>restarted; while [ -e down ] && [ ! -e up ]; do sleep 0.05; done";
+    // The only endpoint is the leader, so the script has to find the first node's address itself.
+    let script = Command::new(super::rolling_restart::SCRIPT)
+        .args(["--command", command, "--endpoints", cluster.client(cluster.leader().await).url()])
+        .env("HOLDFAST_BIN", holdfast())
+        .current_dir(cluster.directory())
+        .stderr(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+
+    let id = eventually(PATIENCE, "the first restart", async || restarted().trim().parse().ok()).await;
+    cluster.node(id).kill();
+    alter_snapshot(cluster.node(id).data_dir()).await;
+    cluster.node(id).start();
+    std::fs::write(path("up"), "").unwrap();
+
+    let output = script.wait_with_output().await.unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("the replicas differ"), "{output:?}");
+    assert_eq!((output.status.code(), restarted()), (Some(1), format!("{id}\n")));
 }

@@ -302,7 +302,7 @@ async fn a_rolling_restart_stops_no_older_node_whose_certificate_is_half_copied(
     let roll = |patience: &str| {
         let mut script = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/rolling-restart"));
         script.args(["--command", "touch restarted", "--patience", patience, "--endpoints", &https(node)]);
-        script.env("HOLDFAST_BIN", holdfast()).env("HOLDFAST_CERTS", "olga");
+        script.arg("--skip-comparison").env("HOLDFAST_BIN", holdfast()).env("HOLDFAST_CERTS", "olga");
         script.current_dir(certs.path(".")).output().unwrap()
     };
 

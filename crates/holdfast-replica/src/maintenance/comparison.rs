@@ -108,6 +108,11 @@ impl<R: Runtime> Comparison<R> {
         self.ledger().describe(self.node.id).as_deref().map(with_advice)
     }
 
+    /// Whether the last comparison with each member was a match. A member that was never compared is absent.
+    pub(crate) fn matches(&self) -> BTreeMap<NodeId, bool> {
+        self.ledger().matches()
+    }
+
     pub(crate) fn status(&self) -> ComparisonStatus {
         let ledger = self.ledger();
         let ages = ledger.last_compared().map(|(node, at)| (node, at.elapsed())).collect();

@@ -1,5 +1,6 @@
 //! The members of the cluster, as this node sees them.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -36,6 +37,8 @@ pub struct ClusterStatus {
     pub version: ClusterVersion,
     /// The version that it will be raised to, if a member supports a newer one.
     pub upgrade: Option<Upgrade>,
+    /// Whether this node's lock table matched each other member's at their last comparison.
+    pub replica_matches: BTreeMap<NodeId, bool>,
     /// Whether the cluster or the upstream Redis serves the Redis port.
     pub upstream: Phase,
     /// All members, by id.
@@ -163,6 +166,7 @@ impl<R: Runtime> Replica<R> {
             term,
             version: inner.effects.version.get(),
             upgrade: versions::upgrade(inner.effects.version.get(), &ranges),
+            replica_matches: inner.comparison.matches(),
             upstream: self.upstream_stage().phase,
             members,
             health,

@@ -49,6 +49,11 @@ pub(crate) fn cluster_status(status: ClusterStatus, log: &ClusterLog) -> Cluster
         },
         hints: status.health.hints,
         restart_blockers: status.health.restart_blockers,
+        replica_matches: status
+            .replica_matches
+            .iter()
+            .map(|(id, is_match)| (id.to_string(), *is_match))
+            .collect(),
         unready_ids: status.health.unready,
     }
 }

@@ -117,7 +117,7 @@ async fn roll(cluster: &Cluster, urls: &[String]) {
     let command =
         format!("touch {directory}/wanted-{{id}}; until [ -e {directory}/done-{{id}} ]; do sleep 0.05; done");
     let mut script = Command::new(script)
-        .args(["--command", &command, "--endpoints", &urls.join(",")])
+        .args(["--skip-comparison", "--command", &command, "--endpoints", &urls.join(",")])
         .env("HOLDFAST_BIN", holdfast())
         .spawn()
         .unwrap();

@@ -31,7 +31,7 @@ async fn a_half_copied_certificate_stops_a_rolling_restart_and_an_expiring_one_d
             "--endpoints",
             &https(cluster.node(1)),
         ]);
-        script.env("HOLDFAST_BIN", holdfast()).env("HOLDFAST_CERTS", "olga");
+        script.arg("--skip-comparison").env("HOLDFAST_BIN", holdfast()).env("HOLDFAST_CERTS", "olga");
         script.current_dir(certs.path(".")).output().unwrap()
     };
 

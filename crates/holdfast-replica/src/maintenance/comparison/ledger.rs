@@ -93,6 +93,10 @@ impl<T: Copy> Ledger<T> {
         self.peers.iter().filter_map(|(node, last)| Some((*node, last.as_ref()?.at)))
     }
 
+    pub(super) fn matches(&self) -> BTreeMap<NodeId, bool> {
+        self.peers.iter().filter_map(|(node, last)| Some((*node, last.as_ref()?.is_match))).collect()
+    }
+
     /// Describes the mismatches that no later match has cleared.
     pub(super) fn describe(&self, own_id: NodeId) -> Option<String> {
         let texts: Vec<_> =
@@ -163,6 +167,7 @@ mod tests {
         assert_eq!(ledger.compare(&members, 10, 0), BTreeSet::from([10]));
         assert!(ledger.compare(&members, 10, 1).is_empty());
         assert_eq!(ledger.mismatches(), 2);
+        assert_eq!(ledger.matches(), BTreeMap::from([(3, false), (4, false)]));
         assert_eq!(
             ledger.describe(1).unwrap(),
             "the replicas differ at log index 10: node 1 has digest 000000000000000a, nodes 3 and 4 agree on digest \

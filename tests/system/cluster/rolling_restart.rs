@@ -1,0 +1,93 @@
+//! When `scripts/rolling-restart` continues after the first node, with mocks of the cluster and the clock.
+
+use std::fs;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+pub(super) const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/rolling-restart");
+const MOCKS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/system/cluster/rolling_restart_mocks.sh");
+/// All modes share the decision, so most cases run only in this one, which is the fastest.
+const KUBERNETES: &[&str] = &["--kubernetes", "holdfast"];
+const ALL_MODES: &[&[&str]] = &[&["--command", "record_restart"], &["--compose"], KUBERNETES];
+
+/// The status that a node reports about a healthy cluster, whose members have these versions.
+fn status(node: u64, versions: &[&str], matches: Option<&str>) -> String {
+    let members = (1..).zip(versions).map(|(id, version)| {
+        format!(
+            r#"{{"id":{id},"voter":true,"client_url":"n{id}","version":"{version}","speaks":{{"newest":6}},"lag":0}}"#
+        )
+    });
+    let members = Vec::from_iter(members).join(",");
+    let matches = matches.map(|matches| format!(r#","replica_matches":{{{matches}}}"#)).unwrap_or_default();
+    format!(r#"{{"node_id":{node},"leader_id":2,"members":[{members}],"health":{{"reasons":[]}}{matches}}}"#)
+}
+
+fn compared(matches: &str) -> String {
+    status(1, &["0.10.0", "0.8.0", "0.7.0"], Some(matches))
+}
+
+#[derive(Clone, Copy)]
+enum Outcome {
+    Continues,
+    Stops,
+}
+
+/// Restarts two nodes. The first one gives these responses after its restart, and the other always reports a match.
+#[track_caller]
+fn assert_outcome(modes: &[&[&str]], responses: &[String], outcome: Outcome, message: &str) {
+    for &mode in modes {
+        let directory = TempDir::new().unwrap();
+        let path = |name| directory.path().join(name);
+        fs::write(path("leader"), status(2, &["0.9.0"; 2], Some(r#""1":true"#))).unwrap();
+        fs::write(path("responses"), responses.join("\n")).unwrap();
+        let mut script = Command::new(SCRIPT);
+        script.args(mode).current_dir(directory.path());
+        script.envs([("BASH_ENV", MOCKS), ("HOLDFAST_BIN", "holdfast"), ("HOLDFAST_ENDPOINTS", "n2")]);
+        let output = script.output().unwrap();
+        let restarts = fs::read_to_string(path("restarts")).unwrap_or_default().lines().count();
+        let (expected, text) = match outcome {
+            Outcome::Continues => ((Some(0), 2), &output.stdout),
+            Outcome::Stops => ((Some(1), 1), &output.stderr),
+        };
+        assert_eq!((output.status.code(), restarts), expected, "{mode:?}: {output:?}");
+        assert!(String::from_utf8_lossy(text).contains(message), "{mode:?}: {output:?}");
+    }
+}
+
+#[test]
+fn it_continues_once_the_restarted_node_reports_a_match() {
+    assert_outcome(
+        ALL_MODES,
+        &[compared(""), String::new(), compared(r#""2":true"#)],
+        Outcome::Continues,
+        "matches",
+    );
+}
+
+#[test]
+fn it_stops_on_a_mismatch_with_any_member() {
+    assert_outcome(
+        &[KUBERNETES],
+        &[compared(""), compared(r#""2":true,"3":false"#)],
+        Outcome::Stops,
+        "the replicas differ",
+    );
+}
+
+#[test]
+fn it_gives_up_if_the_node_falls_silent_during_the_wait() {
+    assert_outcome(&[KUBERNETES], &[compared("")], Outcome::Stops, "no match within 180 s");
+}
+
+#[test]
+fn it_does_not_wait_for_a_node_that_cannot_report_a_match() {
+    assert_outcome(ALL_MODES, &[], Outcome::Continues, "cannot be queried");
+    for (response, why) in [
+        (status(1, &["0.9.0"], Some("")), "is the only member"),
+        (status(1, &["0.8.0", "0.9.0"], None), "is older than 0.9.0"),
+        (status(1, &["0.9.0", "0.7.0"], Some("")), "peers that are older than 0.8.0"),
+    ] {
+        assert_outcome(&[KUBERNETES], &[response], Outcome::Continues, why);
+    }
+}

@@ -1,0 +1,35 @@
+# shellcheck shell=bash
+# Replaces the commands that scripts/rolling-restart runs. rolling_restart.rs loads this file through BASH_ENV.
+
+sleep() { SECONDS=$((SECONDS + 45)); }
+
+record_restart() { echo >>restarts; }
+
+# Prints the next response of the restarted node, and fails if that is empty.
+next_response() {
+  echo >>queries
+  sed -n "$(grep -c '' queries)p" responses | grep .
+}
+
+holdfast() {
+  if [[ $* == *'--endpoints n1' ]]; then next_response; else cat leader; fi
+}
+
+docker-compose() {
+  case $* in
+    up*) record_restart ;;
+    'exec -T n1 '*) next_response ;;
+  esac
+}
+
+kubectl() {
+  case $* in
+    *.spec.replicas*) echo default 2 ;;
+    *availableReplicas*) echo 2 ;;
+    *Ready*) echo new-uid True ;;
+    *.metadata.uid*) echo old-uid ;;
+    create*) cat >/dev/null && record_restart ;;
+    *'exec holdfast-1 '*) if [[ -e restarts ]]; then next_response; else cat leader; fi ;;
+    *) cat leader ;;
+  esac
+}
