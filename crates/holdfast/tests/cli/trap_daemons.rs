@@ -23,6 +23,16 @@ async fn database() -> Jobs {
     jobs
 }
 
+const REPORT: &str = "during the stop keep running";
+
+/// Whether the only line about daemons lists this worker.
+async fn is_reported(jobs: &Jobs, name: &str) -> bool {
+    let (pid, stderr) = (jobs.notes.pid(name).await.to_string(), jobs.stderr());
+    let lines: Vec<_> = stderr.lines().filter(|line| line.contains(REPORT)).collect();
+    assert_eq!(lines.len(), 1, "{stderr}");
+    lines[0].split(|c: char| !c.is_ascii_digit()).any(|number| number == pid)
+}
+
 #[tokio::test]
 async fn a_database_that_a_trap_restarts_keeps_running() {
     let case = async |start: &str| {
@@ -32,6 +42,7 @@ async fn a_database_that_a_trap_restarts_keeps_running() {
         jobs.assert_released_after_the_worker(start);
         for name in ["server", "child", "orphan"] {
             jobs.assert_untouched(name).await;
+            assert!(is_reported(&jobs, name).await, "{start}: {name}: {}", jobs.stderr());
         }
     };
     join_all(["sh @start", "setsid sh @start", "timeout 1h sh @start"].map(case)).await;
@@ -48,6 +59,33 @@ async fn a_session_that_a_trap_does_not_wait_for_is_a_daemon() {
     };
     let starts = ["setsid @work daemon &", "setsid -f @work daemon;"];
     join_all(starts.into_iter().flat_map(|start| [(start, ""), (start, "timeout 1h")]).map(case)).await;
+}
+
+#[tokio::test]
+async fn only_the_daemons_that_the_job_starts_during_the_stop_are_reported() {
+    let jobs = Jobs::new().await;
+    jobs.write("await", "until [ -s $1 -o ! -e @work ]; do sleep 0.02; done");
+    jobs.write("service", "echo $$ > @early; sh @await @late; setsid -f @work offspring; sh @await @never");
+    let script = "setsid -f sh @service; sh @await @early
+        trap 'sleep 0.02; setsid @work late & sh @await @offspring; exit 0' TERM; @work pid & wait";
+    let child = jobs.lock(&["--quiet", "--kill-after", "10m"], script).spawn().unwrap();
+    assert_eq!(jobs.terminate(child).await, 0);
+    for (name, expected) in [("late", true), ("early", false), ("offspring", false)] {
+        jobs.assert_untouched(name).await;
+        assert_eq!(is_reported(&jobs, name).await, expected, "{name}: {}", jobs.stderr());
+    }
+}
+
+#[tokio::test]
+async fn a_daemon_is_not_reported_if_the_command_exits_by_itself() {
+    for code in [0, 3] {
+        let jobs = Jobs::new().await;
+        let script =
+            format!("setsid -f @work daemon; until [ -s @daemon ]; do sleep 0.02; done; exit {code}");
+        assert_eq!(status(jobs.lock(&["--quiet"], &script).spawn().unwrap()).await, code);
+        jobs.assert_untouched("daemon").await;
+        assert!(!jobs.stderr().contains(REPORT), "{}", jobs.stderr());
+    }
 }
 
 /// Sends a second signal, which kills the handler while it waits for its step.

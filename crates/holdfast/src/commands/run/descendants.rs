@@ -109,6 +109,18 @@ impl Descendants {
         })
     }
 
+    /// Visits the running processes that have become daemons during the stop.
+    pub(crate) fn for_each_late_daemon(&self, group: Option<Pid>, mut visit: impl FnMut(Process)) {
+        if self.has_stop_begun() {
+            // They are only needed for a message.
+            let _ = holdfast_os::for_each_process(|process| {
+                if !process.is_zombie && self.role(&process, group) == Some(Role::LateDaemon) {
+                    visit(process);
+                }
+            });
+        }
+    }
+
     /// Whether the supervisor is the parent of a process, so that no other process passes signals on to it.
     pub(crate) fn is_adopted(&self, process: &Process) -> bool {
         process.parent == self.supervisor.pid
@@ -167,16 +179,15 @@ impl Descendants {
         let before = self.roles.get(process);
         let role = match before {
             None => self.assign_role(process, group)?,
-            Some(Role::Cleanup)
-                if self.has_detached(process, group) && self.roles.replace_cleanup(process, Role::Daemon) =>
-            {
-                Role::Daemon
-            }
+            Some(Role::Cleanup) => self
+                .role_if_detached(process, group)
+                .filter(|role| self.roles.replace_cleanup(process, *role))
+                .unwrap_or(Role::Cleanup),
             Some(role) => role,
         };
-        if role == Role::Daemon && before != Some(role) {
+        if role.is_daemon() && before != Some(role) {
             // Its next child may start a session and lose its parent between two scans.
-            holdfast_os::set_tag(process.pid, tag(&self.supervisor, Role::Daemon));
+            holdfast_os::set_tag(process.pid, tag(&self.supervisor, role));
         }
         if process.session != self.supervisor.session {
             self.roles.add_to_session(process.session, role);
@@ -192,8 +203,9 @@ impl Descendants {
         Some(self.roles.assign(process, role, may_be_cleanup || handles_sigterm_from_timeout(process)))
     }
 
-    fn has_detached(&self, process: &Process, group: Option<Pid>) -> bool {
-        self.classify(process, group) == Some(Role::Daemon) && self.last_signal.load(SeqCst) != NO_NEW_DAEMONS
+    fn role_if_detached(&self, process: &Process, group: Option<Pid>) -> Option<Role> {
+        self.classify(process, group)
+            .filter(|role| role.is_daemon() && self.last_signal.load(SeqCst) != NO_NEW_DAEMONS)
     }
 
     fn has_stop_begun(&self) -> bool {
@@ -226,8 +238,10 @@ impl Descendants {
         if group.is_some_and(|group| process.group == group || process.pid == group) {
             return Some(Role::Job);
         }
-        if process.tag() == tag(&self.supervisor, Role::Daemon) {
-            return Some(Role::Daemon);
+        if let Some(role) =
+            Role::DAEMONS.into_iter().find(|role| process.tag() == tag(&self.supervisor, *role))
+        {
+            return Some(role);
         }
         if self.is_adopted(process) {
             if self.is_own_lookup(process) {
@@ -286,8 +300,10 @@ impl Descendants {
             self.roles.get(orphan) == Some(Role::Cleanup) || self.is_from_signalled_process(orphan);
         if orphan.session == self.supervisor.session {
             Role::Job
-        } else if !self.has_stop_begun() || (is_cleanup && orphan.session == orphan.pid) {
+        } else if !self.has_stop_begun() {
             Role::Daemon
+        } else if is_cleanup && orphan.session == orphan.pid {
+            Role::LateDaemon
         } else {
             self.roles.of_session(orphan.session).unwrap_or(Role::Job)
         }
@@ -304,7 +320,7 @@ fn handles_sigterm_from_timeout(process: &Process) -> bool {
 }
 
 /// The [tag](holdfast_os::set_tag) for the processes that have this role under this supervisor. Only a supervisor has
-/// a tag that is made from its own id and start time.
+/// a tag that is made from its own id and start time. Two bits are enough, because unrelated processes are never tagged.
 fn tag(supervisor: &Process, role: Role) -> u64 {
     (supervisor.start_order() << 2) | (role as u64 & 0b11)
 }

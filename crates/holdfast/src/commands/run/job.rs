@@ -222,6 +222,13 @@ impl Job<'_> {
         });
     }
 
+    /// Visits the running processes that have left the job by becoming daemons during its stop.
+    pub(crate) fn for_each_late_daemon(self, visit: impl FnMut(Process)) {
+        if let Some(descendants) = &self.state.descendants {
+            descendants.for_each_late_daemon(self.group(), visit);
+        }
+    }
+
     fn for_each(self, mut visit: impl FnMut(Process)) {
         let Some(descendants) = &self.state.descendants else { return };
         // If `/proc` cannot be listed, the group is still signalled and awaited.

@@ -17,9 +17,19 @@ pub(super) enum Role {
     Daemon = 2,
     /// It must be gone before the lock is released.
     Job = 3,
-    /// A process of the job that a `trap` handler may have started. This is the only role that changes: to `Daemon` if
+    /// A process of the job that a `trap` handler may have started. This is the only role that changes: to a daemon if
     /// the process detaches, and to `Job` before a signal that could make it an orphan.
     Cleanup = 4,
+    /// A daemon that has detached during the stop, or a descendant of one. Unlike other daemons, it is reported.
+    LateDaemon = 5,
+}
+
+impl Role {
+    pub(super) const DAEMONS: [Self; 2] = [Self::Daemon, Self::LateDaemon];
+
+    pub(super) fn is_daemon(self) -> bool {
+        Self::DAEMONS.contains(&self)
+    }
 }
 
 /// One shared word for each possible process id. The system only allocates the pages that are used.
@@ -35,7 +45,8 @@ const ROLE_BITS: u64 = 0b111;
 const SIGNALLED: u64 = 1 << 3;
 const SESSION_HAS_DAEMON: u64 = 1 << 4;
 const SESSION_HAS_JOB: u64 = 1 << 5;
-const STARTED_SHIFT: u32 = 6;
+const SESSION_HAS_LATE_DAEMON: u64 = 1 << 6;
+const STARTED_SHIFT: u32 = 7;
 
 impl Roles {
     pub(super) fn new() -> io::Result<Self> {
@@ -66,7 +77,7 @@ impl Roles {
 
     /// Replaces [`Role::Cleanup`], and returns whether the process had it. A session that it leads changes with it.
     pub(super) fn replace_cleanup(self, process: &Process, role: Role) -> bool {
-        let cleared = if role == Role::Daemon { ROLE_BITS | SESSION_HAS_JOB } else { ROLE_BITS };
+        let cleared = if role.is_daemon() { ROLE_BITS | SESSION_HAS_JOB } else { ROLE_BITS };
         let update = |word: u64| {
             (role_in(word, process) == Some(Role::Cleanup)).then_some((word & !cleared) | role as u64)
         };
@@ -88,6 +99,7 @@ impl Roles {
         let bit = match role {
             Role::Unrelated => return,
             Role::Daemon => SESSION_HAS_DAEMON,
+            Role::LateDaemon => SESSION_HAS_LATE_DAEMON,
             Role::Job | Role::Cleanup => SESSION_HAS_JOB,
         };
         if let Some(word) = self.word(session) {
@@ -98,13 +110,17 @@ impl Roles {
     /// The role of a new orphan in this session. If both could have started it, the job counts rather than a daemon.
     pub(super) fn of_session(self, session: Pid) -> Option<Role> {
         let word = self.word(session)?.load(SeqCst);
-        let roles = [(SESSION_HAS_JOB, Role::Job), (SESSION_HAS_DAEMON, Role::Daemon)];
+        let roles = [
+            (SESSION_HAS_JOB, Role::Job),
+            (SESSION_HAS_DAEMON, Role::Daemon),
+            (SESSION_HAS_LATE_DAEMON, Role::LateDaemon),
+        ];
         roles.into_iter().find_map(|(bit, role)| (word & bit != 0).then_some(role))
     }
 }
 
 fn role_in(word: u64, process: &Process) -> Option<Role> {
-    let role = [Role::Unrelated, Role::Daemon, Role::Job, Role::Cleanup]
+    let role = [Role::Unrelated, Role::Daemon, Role::Job, Role::Cleanup, Role::LateDaemon]
         .into_iter()
         .find(|role| *role as u64 == word & ROLE_BITS);
     role.filter(|_| word >> STARTED_SHIFT == process.started)

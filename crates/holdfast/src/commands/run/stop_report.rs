@@ -1,5 +1,5 @@
 //! Tells the user which processes are stopped outside the command's group, or with SIGKILL. One of them may be a
-//! service that was meant to keep running.
+//! service that was meant to keep running. Likewise, a daemon that starts during the stop may be a step that was meant to end.
 
 use std::collections::HashSet;
 
@@ -48,6 +48,16 @@ impl StopReport {
         if !self.running.is_empty() {
             note(&format!("sent SIGKILL to {}", list(&self.running)));
         }
+    }
+}
+
+/// Reports the processes that have become daemons during the stop, once the job is gone.
+pub(crate) fn report_late_daemons(job: Job<'_>) {
+    let mut daemons = Vec::new();
+    job.for_each_late_daemon(|process| daemons.push(process));
+    daemons.sort_by_key(Process::start_order);
+    if !daemons.is_empty() {
+        note(&format!("daemons that started during the stop keep running: {}", list(&daemons)));
     }
 }
 

@@ -22,7 +22,7 @@ use super::job::{Job, Recipients};
 use super::job_control::{JobControl, OnSigcont};
 use super::lease::StopTimes;
 use super::signals::{Signals, is_fatal, is_termination};
-use super::stop_report::{StopReport, list_processes};
+use super::stop_report::{StopReport, list_processes, report_late_daemons};
 use super::survivors::{OF_ANOTHER_USER, Survivors};
 use super::system::{self, Change, Delivery};
 use super::terminal::Terminal;
@@ -198,6 +198,7 @@ impl<'a> Supervision<'a> {
         if let Some(watchdog) = self.watchdog {
             watchdog.dismiss();
         }
+        report_late_daemons(self.job);
         Ended { status, lost }
     }
 
