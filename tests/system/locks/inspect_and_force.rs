@@ -275,6 +275,11 @@ async fn a_listing_has_enough_to_force_release_a_hold() {
     let (_, shown, _) = run(&["get", "db", "--json"]);
     let shown: Value = serde_json::from_str(&shown).unwrap();
     let fence = shown["holders"][0]["fence"].to_string();
+    for (format, start) in [(&[][..], "holds db"), (&["--json"], "{")] {
+        let (exit, state, advice) = run(&[&["attempt", "db", "--token", &dead.token], format].concat());
+        assert!(exit == 0 && state.starts_with(start) && state.lines().count() == 1, "{state}");
+        assert!(advice.contains("Before you start work, renew"), "{advice}");
+    }
     assert_eq!(run(&["check-fence", "db", &fence]).0, 0);
     let force = ["force-release", "db", "--fence", &fence, "--reason", "its machine is gone", "--by", "olga"];
     let (exit, said, _) = run(&force);
@@ -287,8 +292,8 @@ async fn a_listing_has_enough_to_force_release_a_hold() {
     let (exit, _, said) = run(&["check-fence", "db", &fence]);
     assert!(exit == 76 && said.contains("no current hold"), "{said}");
     assert_eq!(cluster.client(3).renew(&dead).await.unwrap().code(), "lease_forced");
-    let (_, attempt, _) = run(&["attempt", "db", "--token", &dead.token]);
-    assert!(attempt.contains("forced"), "{attempt}");
+    let (_, attempt, advice) = run(&["attempt", "db", "--token", &dead.token]);
+    assert!(attempt.contains("forced") && advice.is_empty(), "{attempt}{advice}");
     let (_, history, _) = run(&["history", "db"]);
     assert!(history.contains("forced, by olga: its machine is gone"), "{history}");
     let lines = std::io::BufRead::lines(std::io::BufReader::new(watch.stdout.take().unwrap()));

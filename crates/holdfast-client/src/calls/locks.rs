@@ -112,6 +112,9 @@ impl Client {
 
     /// Reads the state of an attempt whose response was lost.
     ///
+    /// The cluster can still take back a grant that this read reports as held. Before you start work, renew the lock or retry
+    /// the acquire with the same token.
+    ///
     /// A request that is still in flight may take effect after the response `unknown`. To be sure, repeat the acquire with
     /// the same token.
     pub async fn look_up(&self, name: &str, token: &Token) -> Result<Answer<AttemptStatus>, CallError> {

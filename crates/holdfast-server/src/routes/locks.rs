@@ -71,6 +71,9 @@ pub(super) async fn release(
 }
 
 /// Shows the state of an attempt whose response was lost.
+///
+/// The cluster can still take back a grant that this read reports as `held`. Before you start work, renew the lock or retry
+/// the acquire with the same token.
 #[utoipa::path(post, path = "/v1/locks/{name}/attempt", request_body = AttemptRequest,
     responses((status = OK, description = "The state of the attempt.", body = AttemptStatus)))]
 pub(super) async fn look_up_attempt(

@@ -50,7 +50,11 @@ def why(core: Core, name: str) -> Operation[str]:
 
 
 def look_up(core: Core, name: str, token: str) -> Operation[AttemptStatus]:
-    """Returns the status of an attempt, for example after its response was lost."""
+    """Returns the status of an attempt, for example after its response was lost.
+
+    The cluster can still take back a grant that is reported as held, so acquire again with the same token before you
+    start work.
+    """
     _, status = yield from core.call(_action(name, "/attempt", token=token), partial(parse, AttemptStatus))
     return status
 

@@ -10,7 +10,7 @@ use crate::api::{
     ClientArgs, OutputArgs, ReadArgs, call_and_print, client, consistency, note_if_stale, parse_list_limit,
     read, required_token,
 };
-use crate::output::exit::{Failure, LOST};
+use crate::output::exit::{Failure, LOST, note};
 use crate::output::{duration, print};
 
 #[derive(Debug, Args)]
@@ -113,7 +113,21 @@ pub(crate) fn get(args: GetArgs, matches: Option<&ArgMatches>) -> Result<(), Fai
 
 pub(crate) fn attempt(args: AttemptArgs) -> Result<(), Failure> {
     let (client, token) = (client(&args.client)?, required_token(args.token)?);
-    call_and_print(client.look_up(&args.name, &token), &args.output, attempt_text)
+    let mut is_held = false;
+    let look_up = async {
+        client
+            .look_up(&args.name, &token)
+            .await
+            .inspect(|status| is_held = status.value.state == AttemptState::Held)
+    };
+    call_and_print(look_up, &args.output, attempt_text)?;
+    if is_held {
+        note(
+            "the cluster can still take back a grant whose response was lost. Before you start work, renew the lock or \
+             retry the acquire with the same token",
+        );
+    }
+    Ok(())
 }
 
 fn attempt_text(status: &AttemptStatus) -> String {
