@@ -70,3 +70,11 @@ test("one of several names gets the last slot only if its name server responds",
   lookups[2].succeed();
   await retry;
 });
+
+test("a single name that hangs leaves the last slot to the application", async (t) => {
+  const { resolver, started } = hangingResolver(t, ["n1"], []);
+  await setImmediate(); // The lookups of the previous test give up their slots.
+  const began = performance.now();
+  for (let tries = 0; tries < 2; tries++) await assert.rejects(resolver.fresh("n1", began), /has not finished/);
+  assert.deepEqual(started(), ["n1"]);
+});

@@ -103,7 +103,7 @@ export class Resolver {
   }
 
   #lookUpForCall(host: Host): Promise<Result> {
-    void host.hedgeIfDue({ isOnlyName: this.#hosts.size === 1 });
+    void host.hedgeIfDue();
     return host.lookUp();
   }
 
@@ -151,12 +151,12 @@ class Host {
     return this.#pending;
   }
 
-  /** A name that hangs must not take the last slot, if the lookup of another endpoint may need it. */
-  async hedgeIfDue({ isOnlyName }: { isOnlyName: boolean }): Promise<void> {
+  /** A name that hangs must not take the last slot, which the application or another endpoint may need. */
+  async hedgeIfDue(): Promise<void> {
     const [pending, end] = [this.#pending, this.#endPending];
     if (!pending || now() < this.#hedgeAt || !hasFreeSlot()) return;
     this.#hedgeAt = now() + HEDGE_MS;
-    const maySucceed = isOnlyName || (await respondsWithin(this.#name, HEDGE_MS));
+    const maySucceed = await respondsWithin(this.#name, HEDGE_MS);
     if (!maySucceed || this.#pending !== pending || !hasFreeSlot()) return;
     const outcome = await systemLookup(this.#name);
     if (outcome.addresses) end?.(outcome);
