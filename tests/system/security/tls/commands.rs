@@ -41,6 +41,30 @@ fn renew_replaces_what_expires_within_30_days_unless_it_is_revoked() {
 }
 
 #[test]
+fn renew_warns_about_an_unusable_key_with_a_command_that_replaces_it() {
+    let certs = Certs::new();
+    certs.ok("certs client shop --out shop's");
+    let warnings = |line| {
+        let output = certs.command(line).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stderr).unwrap()
+    };
+    for (key, line, problem) in [
+        (Vec::new(), "certs renew", "tls.key is empty"),
+        (fs::read(certs.path("node/tls.key")).unwrap(), "certs renew --scheduled", "tls.key does not match"),
+    ] {
+        fs::write(certs.path("shop's/tls.key"), key).unwrap();
+        let warning = warnings(line);
+        assert!(warning.contains(problem), "{warning}");
+        let repair = warning.split('`').nth(1).unwrap().replacen("holdfast", "\"$0\"", 1);
+        let mut shell = std::process::Command::new("sh");
+        shell.args(["-c", &repair]).arg(holdfast_tests::holdfast()).current_dir(certs.path("."));
+        assert!(shell.status().unwrap().success(), "{repair}");
+        assert_eq!(warnings(line), "");
+    }
+}
+
+#[test]
 fn a_scheduled_renewal_keeps_client_lifetimes_and_skips_short_ones() {
     let hours = |count: u64| Duration::from_secs(count * 3_600);
     let certs = Certs::new();

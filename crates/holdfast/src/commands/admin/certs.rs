@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime};
 
 use clap::{Args, Subcommand};
 use holdfast_tls::{
-    Authority, CA_CRT, CA_KEY, FolderError, InvalidSubject, REVOKED_CRL, Subject, TLS_CRT, Validity,
+    Authority, CA_CRT, CA_KEY, Certificates, FolderError, InvalidSubject, REVOKED_CRL, Subject, TLS_CRT,
+    Validity,
 };
 use humantime::format_rfc3339_seconds;
 
@@ -164,12 +165,14 @@ fn issue(ca: &Authority, subject: &Subject, directory: &Path, lifetime: Duration
 /// Renews the certificates that are due. A directory that cannot be renewed does not stop the others.
 fn renew(parent: &Path, renewal: Renewal, args: &SigningArgs) -> Result<(), Failure> {
     let has_the_ca = args.ca.is_none() && parent.join(CA_KEY).exists();
-    let ca = Authority::open(if has_the_ca { parent } else { args.ca() }).map_err(failed)?;
+    let ca_directory = if has_the_ca { parent } else { args.ca() };
+    let ca = Authority::open(ca_directory).map_err(failed)?;
     let directories = certificate_directories(parent)?;
     // Directories that are not renewed are copied again too, so all get the newest lists.
     let lists = ca.update_lists(&directories).map_err(failed);
-    let failures =
-        directories.iter().filter_map(|directory| renew_directory(&ca, directory, renewal, args).err());
+    let failures = directories
+        .iter()
+        .filter_map(|directory| renew_directory(&ca, ca_directory, directory, renewal, args).err());
     let failed_count = failures.inspect(Failure::print).count();
     note_missing_lists(&ca)?;
     match failed_count {
@@ -182,6 +185,7 @@ fn renew(parent: &Path, renewal: Renewal, args: &SigningArgs) -> Result<(), Fail
 
 fn renew_directory(
     ca: &Authority,
+    ca_directory: &Path,
     directory: &Path,
     renewal: Renewal,
     args: &SigningArgs,
@@ -195,12 +199,33 @@ fn renew_directory(
     let expiry = format!("{state} {}", format_rfc3339_seconds(old.expires));
     match renewal.decide(old.subject.role(), old.lifetime(), remaining, args.valid_for) {
         Decision::RenewFor(lifetime) => issue(ca, &old.subject, directory, lifetime.min(LIFETIME_MAX)),
-        Decision::NotDue => output::line(&format!("{}: unchanged, {expiry}", directory.display())),
+        Decision::NotDue => {
+            warn_if_unusable(directory, ca_directory);
+            output::line(&format!("{}: unchanged, {expiry}", directory.display()))
+        }
         Decision::ShortLived => output::line(&format!(
             "{}: skipped because it was issued for less than 2 days, {expiry}. Issue it again if it is still needed",
             directory.display()
         )),
     }
+}
+
+/// This is not a failure, because setup scripts would then keep a node down over a directory that it may not need.
+fn warn_if_unusable(directory: &Path, ca_directory: &Path) {
+    if let Err(error) = Certificates::open(directory) {
+        note(&format!(
+            "warning: {error}. To issue a new certificate and key instead, run `holdfast certs renew {} --all --ca {}`",
+            shell_word(directory),
+            shell_word(ca_directory)
+        ));
+    }
+}
+
+/// Quotes a path if a shell would interpret it.
+fn shell_word(path: &Path) -> String {
+    let text = path.display().to_string();
+    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
+    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 /// Finds the certificate directories among `parent` and its immediate subdirectories.
