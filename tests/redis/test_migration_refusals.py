@@ -114,7 +114,9 @@ def test_a_node_with_another_redis_or_none_serves_nothing(migration, keep):
         with pytest.raises(redis.BusyLoadingError, match=cause):
             migration.ports[2].ask("SET", "lock:job", "second", "NX")
         assert migration.ports[2].ask("ROLE")[0] == "slave"
-    migration.does("redis", "hand-back", "--new-redis")
+    done = migration.run("redis", "hand-back", "--new-redis")
+    assert done.returncode == 0, done.stderr
+    assert "forwarding to the new Redis" in done.stdout
     migration.wait_until_served()
 
 

@@ -77,7 +77,9 @@ fn seen(holders: &[Holder], waiting: usize) -> String {
                 let share = match holder.share() {
                     Share::All => String::new(),
                     Share::Shared => ", shared".into(),
-                    Share::Permits(taken) => format!(", {taken} permits{}", in_slots(&holder.slots)),
+                    Share::Permits(taken) => {
+                        format!(", {}{}", permits(taken.into()), in_slots(&holder.slots))
+                    }
                 };
                 let _ = write!(text, "held by {}, fence {}{share}; ", holder.owner, holder.fence); // Cannot fail.
             }
@@ -88,4 +90,9 @@ fn seen(holders: &[Holder], waiting: usize) -> String {
         0 => text,
         waiting => format!("{text}, {waiting} waiting"),
     }
+}
+
+/// A number of permits, with its noun.
+pub(crate) fn permits(count: u64) -> String {
+    if count == 1 { "1 permit".into() } else { format!("{count} permits") }
 }

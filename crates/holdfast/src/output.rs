@@ -6,9 +6,16 @@ pub(crate) mod exit;
 pub(crate) mod outage;
 pub(crate) mod print;
 
+use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
 use self::exit::Failure;
+
+/// A number with its noun, as in `1 key` and `2 keys`.
+pub(crate) fn count(number: impl Display, noun: &str) -> String {
+    let number = number.to_string();
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
 
 /// Writes one line of text.
 pub(crate) fn line(text: &str) -> Result<(), Failure> {

@@ -57,8 +57,9 @@ fn too_many_permits(lock: &Lock<'_>, there: &[&Hold<'_>], later: &Hold<'_>) -> O
         return None;
     }
     let what = format!(
-        "fence {} with {wanted} permits was observed at {}, when {out} of {limit} were in use",
+        "fence {} with {} was observed at {}, when {out} of {limit} were in use",
         later.fence,
+        crate::describe::permits(wanted),
         ms(later.known_at())
     );
     let mut operations: Vec<_> = there.iter().map(|hold| hold.sure_until.proven_by).collect();

@@ -83,7 +83,7 @@ fn malformed(lock: &Lock<'_>, hold: &Hold<'_>, slots: &[u32]) -> Option<String> 
     let fault = if !slots.is_sorted_by(|one, next| one < next) {
         "which are not in ascending order".to_owned()
     } else if hold.share.is_some() && hold.permits() != slots.len() as u64 {
-        format!("but {} permits", hold.permits())
+        format!("but {}", crate::describe::permits(hold.permits()))
     } else {
         format!("but a limit of {}", limit?)
     };

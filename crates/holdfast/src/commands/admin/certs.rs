@@ -178,7 +178,8 @@ fn renew(parent: &Path, renewal: Renewal, args: &SigningArgs) -> Result<(), Fail
     match failed_count {
         0 => lists,
         count => {
-            Err(Failure::other(format!("{count} of {} certificates could not be renewed", directories.len())))
+            let all = output::count(directories.len(), "certificate");
+            Err(Failure::other(format!("{count} of {all} could not be renewed")))
         }
     }
 }

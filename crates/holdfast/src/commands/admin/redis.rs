@@ -12,7 +12,7 @@ use holdfast_client::{Answer, CallError, Client};
 
 use crate::api::{self, ClientArgs, OutputArgs, call_and_print, client};
 use crate::output::exit::{Failure, UNREACHABLE, note};
-use crate::output::{duration, print};
+use crate::output::{count, duration, print};
 use crate::process::runtime;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
@@ -110,7 +110,11 @@ pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
                 Missing::Drop => MissingKeys::Drop,
             });
             let request = HandBackRequest { new_redis, dry_run, missing, overwrite };
-            let text = if dry_run { checked } else { switched };
+            let text = match (dry_run, new_redis) {
+                (true, _) => checked,
+                (false, true) => switched_to_new_redis,
+                (false, false) => switched,
+            };
             switch(&common, async |client| client.hand_back_redis_with(&request).await, text)
         }
     }
@@ -167,19 +171,26 @@ fn checked(result: &RedisSwitched) -> String {
     let pause = duration::text(result.pause_ms);
     format!(
         "all checks passed: {} would move, with a pause of about {pause}{}",
-        count(moved(result)),
+        count(moved(result), "key"),
         details(result)
     )
 }
 
 fn switched(result: &RedisSwitched) -> String {
-    let store = print::redis_store(result.store);
+    summary(result, print::redis_store(result.store))
+}
+
+fn switched_to_new_redis(result: &RedisSwitched) -> String {
+    summary(result, "forwarding to the new Redis")
+}
+
+fn summary(result: &RedisSwitched, store: &str) -> String {
     if result.was_done {
         return format!("nothing to do: already {store}");
     }
     format!(
         "moved {} with a pause of {}; now {store}{}",
-        count(moved(result)),
+        count(moved(result), "key"),
         duration::text(result.pause_ms),
         details(result)
     )
@@ -211,10 +222,6 @@ fn details(result: &RedisSwitched) -> String {
     let table = (!result.groups.is_empty()).then(|| print::table(&rows));
     let notes = result.notes.iter().map(|note| format!("note: {note}"));
     table.into_iter().chain(notes).map(|paragraph| format!("\n\n{paragraph}")).collect()
-}
-
-fn count(keys: u64) -> String {
-    if keys == 1 { "1 key".into() } else { format!("{keys} keys") }
 }
 
 fn status(status: &RedisStatus) -> String {

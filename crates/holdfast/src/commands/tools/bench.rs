@@ -99,13 +99,16 @@ async fn measure_memory(args: &BenchArgs, target: &Arc<Holdfast>) -> Result<(), 
         return output::line(&json.to_string());
     }
     let per_lock = report.bytes_per_lock();
-    output::line(&format!("memory: {per_lock} bytes of resident memory per held lock, with {locks} locks"))
+    let locks = output::count(locks, "lock");
+    output::line(&format!("memory: {per_lock} bytes of resident memory per held lock, with {locks}"))
 }
 
 fn report_progress(title: &str, progress: Progress) {
     let Progress { elapsed, operations, failures } = progress;
     note(&format!(
-        "{title}: {}, {operations} operations, {failures} failures",
-        output::duration::text_of(elapsed)
+        "{title}: {}, {}, {}",
+        output::duration::text_of(elapsed),
+        output::count(operations, "operation"),
+        output::count(failures, "failure")
     ));
 }

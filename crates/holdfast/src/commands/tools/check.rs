@@ -13,8 +13,8 @@ use holdfast_history::{Check, Counts, History, Outage, Timeline, Verdict, check,
 use serde::Serialize;
 use serde_json::json;
 
-use crate::output;
 use crate::output::exit::{Failure, OTHER};
+use crate::output::{self, count};
 
 /// The limit of printed violations for each check. Later ones mostly follow from the first.
 const SHOWN_MAX: usize = 3;
@@ -157,7 +157,6 @@ fn push(text: &mut String, more: std::fmt::Arguments<'_>) {
 
 fn counted(counts: &Counts) -> String {
     let Counts { operations, unknown, refused, grants, takes, reads, locks, processes } = *counts;
-    let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
     let redis_grants = if takes > 0 { format!(", {}", count(takes, "Redis grant")) } else { String::new() };
     format!(
         "{} ({unknown} unknown, {refused} refused), {}{redis_grants}, {}, {}, {}",

@@ -57,7 +57,7 @@ impl Upstream {
         request: HandBackRequest,
     ) -> ServiceResult<RedisSwitched> {
         let progress = Progress(self.clone());
-        progress.show("checking the old Redis");
+        progress.show(if request.new_redis { "checking the new Redis" } else { "checking the old Redis" });
         let state = self.settled_state().await?;
         if state.phase == Phase::Forwarding && !request.new_redis {
             return Ok(already(RedisStore::Upstream));

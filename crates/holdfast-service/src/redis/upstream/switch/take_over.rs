@@ -128,7 +128,7 @@ impl TakeOver {
             .await?;
         let round_trip = begun.elapsed();
         let keys = watcher.current_keys().await.map_err(|fault| upstream.failed(&fault))?;
-        progress.show(format!("checking {} keys", keys.len()));
+        progress.show(format!("checking {} {}", keys.len(), if keys.len() == 1 { "key" } else { "keys" }));
         let is_key =
             |name: &[u8]| keys.binary_search_by(|key| (key.db, &key.name[..]).cmp(&(0, name))).is_ok();
         refuse_any(held_over_http(&draft, &watcher.patterns, is_key))?;
@@ -218,8 +218,9 @@ impl TakeOver {
             self.read_next(&mut rest, &mut import).await?;
         }
         let parts = import.parts.len();
+        let noun = if import.keys == 1 { "key" } else { "keys" };
         for (number, Part { steps, originals }) in (1..).zip(std::mem::take(&mut import.parts)) {
-            self.progress.show(format!("copying {} keys, part {number} of {parts}", import.keys));
+            self.progress.show(format!("copying {} {noun}, part {number} of {parts}", import.keys));
             let bytes_max = self.upstream.key_bytes_max;
             let transition = if self.has_record {
                 Transition::ImportWithRecord { steps, bytes_max, originals }

@@ -20,7 +20,8 @@ pub(crate) struct Counts {
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { ok, refused, unknown } = self;
-        write!(f, "{} operations: {ok} ok, {refused} refused, {unknown} unknown", ok + refused + unknown)
+        let operations = crate::output::count(ok + refused + unknown, "operation");
+        write!(f, "{operations}: {ok} ok, {refused} refused, {unknown} unknown")
     }
 }
 
