@@ -4,11 +4,14 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Stdio;
 
+use holdfast_tests::{PATIENCE, eventually};
 use holdfast_tls::{Authority, Subject, Validity};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::net::TcpListener;
 use tokio::process::{Child, ChildStdout, Command};
+use tokio::time::timeout;
 
 use super::access::secured::{Secured, key, section};
 use super::access::tokens::issuer::Issuer;
@@ -112,4 +115,39 @@ async fn opentofu_locks_with_an_identity_token() {
     let Some(mut project) = Project::new(&issuer.token("deploy:main", 3_600)).await else { return };
     project.secured.apply(&issuer.section("deploy", "hold = ['prod']")).await;
     project.applies_under_the_lock().await;
+}
+
+#[tokio::test]
+async fn the_guides_retries_unlock_the_state_after_a_restart_of_the_node() {
+    const DEFAULT_TRIES: usize = 3;
+    let Some(project) = Project::new(key("deploy").expose()).await else { return };
+    let path = |name| project.directory.path().join(name);
+    let guide = include_str!("../../../docs/guide/terraform.md");
+    let retries = Vec::from_iter(guide.lines().filter(|line| line.starts_with("    retry_"))).join("\n");
+    let main = r#"
+        terraform {
+          backend "http" {
+            RETRIES
+          }
+        }
+        resource "terraform_data" "a" {
+          provisioner "local-exec" { command = "echo >applying; while [ -e applying ]; do sleep 0.05; done" }
+        }"#;
+    fs::write(path("main.tf"), main.replace("RETRIES", &retries)).unwrap();
+    project.run(&["init"]).await.unwrap();
+
+    let outage = async {
+        let node = project.secured.cluster.node(1);
+        eventually(PATIENCE, "the apply runs", async || path("applying").exists().then_some(())).await;
+        node.kill();
+        let port = TcpListener::bind(node.addresses().client).await.unwrap();
+        fs::remove_file(path("applying")).unwrap();
+        for _ in 0..DEFAULT_TRIES {
+            timeout(PATIENCE, port.accept()).await.unwrap().unwrap();
+        }
+        drop(port);
+        node.start();
+    };
+    tokio::join!(project.run(&APPLY), outage).0.unwrap();
+    project.secured.certificate("deploy").acquire("prod").await.ok();
 }
