@@ -32,7 +32,7 @@ pub(super) async fn lock_terraform(
 
 /// Unlocks a Terraform or OpenTofu state; without a body, by force.
 #[utoipa::path(delete, path = "/v1/terraform/{name}",
-    request_body(content = Option<Object>, description = "The `LockInfo` of the lock, or only its `ID`."),
+    request_body(content = Option<Object>, description = "The `LockInfo` of the lock, or only its `ID`. Without a body, every hold on the lock is force-released."),
     responses((status = OK, description = "The hold has ended.", body = Released)))]
 pub(super) async fn unlock_terraform(
     State(app): AppState,
