@@ -128,8 +128,14 @@ fn a_cached_check_does_not_cover_another_lock_table_or_guard() {
 #[test]
 fn tables_stay_protected_through_an_upgrade_and_a_downgrade() {
     let Some(server) = PrivatePostgres::start() else { return };
-    let client = &mut Postgresql::at(&server.new_database("shop")).open();
-    let released = text("tests/databases/released/d9f1218/postgresql.sql");
+    upgrade_and_downgrade(&server, "d9f1218", Cost { calls: 10, lookups: 10 });
+    upgrade_and_downgrade(&server, "ed79157", Cost { calls: 1, lookups: 1 });
+}
+
+/// `released_cost` is the cost of deleting ten rows with the guards of that commit.
+fn upgrade_and_downgrade(server: &PrivatePostgres, commit: &str, released_cost: Cost) {
+    let client = &mut Postgresql::at(&server.new_database(&format!("from_{commit}"))).open();
+    let released = text(&format!("tests/databases/released/{commit}/postgresql.sql"));
     let protect = "SELECT holdfast_protect('plain', 'a'), holdfast_protect('parts', '', 'name')";
     let tables = "
         CREATE TABLE plain AS SELECT generate_series(1, 10) AS id;
@@ -138,9 +144,9 @@ fn tables_stay_protected_through_an_upgrade_and_a_downgrade() {
     expect(client, OK, &format!("{released}; {tables}; {protect}; SELECT holdfast_guard('a', 7)"));
 
     for (step, expected) in [
-        (text("guards/postgresql.sql").as_str(), Cost { calls: 10, lookups: 1 }),
+        (text("guards/postgresql.sql").as_str(), Cost { calls: released_cost.calls, lookups: 1 }),
         (protect, Cost { calls: 1, lookups: 1 }),
-        (released.as_str(), Cost { calls: 10, lookups: 10 }),
+        (released.as_str(), released_cost),
     ] {
         expect(client, OK, step);
         expect(client, "STALE", "SELECT holdfast_guard('a', 6)");

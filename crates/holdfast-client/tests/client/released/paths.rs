@@ -95,3 +95,26 @@ async fn guards_added_until_0_7(client: &Client, guard: Guard) -> Result<(), Run
     let _: Election = client.election("e").retry_for(Duration::ZERO).on_wait(drop);
     Ok(())
 }
+
+#[expect(dead_code, reason = "it only has to compile")]
+async fn calls_added_in_0_8(client: &Client) -> Result<(), CallError> {
+    let list: latest::RunList = client.read("/v1/runs", &[], Consistency::Stale).await?.value;
+    let _: (&[latest::CompletedRun], bool) = (&list.runs, list.stale);
+    let latest::CompletedRun { name, owner, fence, next_in_ms, done_ms_ago, .. } = list.runs[0].clone();
+    let _: [u64; 2] = [next_in_ms, done_ms_ago];
+    let one = latest::ClearRunRequest { fence, reason: String::new(), by: None };
+    let cleared: latest::RunCleared =
+        client.clear_run(&name, one.fence, one.by.as_deref(), &one.reason).await?.value;
+    let _: (String, u64) = (cleared.name, cleared.fence);
+    let many = latest::ClearRunsRequest {
+        max_fence: list.last_fence,
+        reason: one.reason,
+        prefix: Some(name),
+        owner: Some(owner),
+        after: list.next,
+        by: one.by,
+    };
+    let cleared: latest::RunsCleared = client.clear_runs(&many).await?.value;
+    let _: (u64, Option<String>) = (cleared.cleared, cleared.next);
+    Ok(())
+}
