@@ -17,6 +17,7 @@ import (
 type Client struct {
 	nodes       []*node
 	current     atomic.Int64 // The index of the node that gets the next request.
+	probeMisses atomic.Pointer[probeMisses]
 	connections *connections
 	now         clock
 	timeout     time.Duration

@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
-	"net/http"
 	"net/url"
 	"time"
 )
@@ -18,7 +16,6 @@ const (
 	tryTimeoutMax   = 6 * time.Second
 	firstPause      = 20 * time.Millisecond
 	pauseMax        = 500 * time.Millisecond
-	probeEvery      = 2 * time.Second
 )
 
 type node struct {
@@ -108,39 +105,4 @@ func (r *retries) sleep(ctx context.Context, atLeast time.Duration) error {
 	pause := atLeast + r.pause/2 + rand.N(r.pause/2)
 	r.pause = min(2*r.pause, r.pauseMax)
 	return r.client.now.sleep(ctx, min(r.client.now()+pause, r.until))
-}
-
-// probe reports whether a node is ready. All waiters on that node share the result.
-func (c *Client) probe(ctx context.Context, index int64) bool {
-	n := c.nodes[index]
-	select {
-	case n.probing <- struct{}{}:
-		defer func() { <-n.probing }()
-	case <-ctx.Done():
-		return false
-	}
-	if c.now() >= n.probeExpiry {
-		serves := c.isReady(ctx, index)
-		if !serves { // One miss may be a stale connection.
-			serves = c.isReady(ctx, index)
-		}
-		if ctx.Err() != nil {
-			return false
-		}
-		n.serves, n.probeExpiry = serves, c.now()+probeEvery/2
-	}
-	return n.serves
-}
-
-func (c *Client) isReady(ctx context.Context, index int64) bool {
-	ctx, cancel := context.WithTimeout(ctx, firstTryTimeout)
-	defer cancel()
-	response, err := c.send(ctx, index, request{path: "/readyz", purpose: forProbe})
-	if err != nil {
-		return false
-	}
-	defer response.Body.Close()
-	_, _ = io.Copy(io.Discard, response.Body) // Lets the connection be used again.
-	// A proxy that does not forward this path says nothing about the node.
-	return response.StatusCode < http.StatusInternalServerError
 }

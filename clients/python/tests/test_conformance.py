@@ -11,8 +11,8 @@ from player import Failure, Player, load_cases
 from support import BINARY, HOUR, ROOT, SHORT, ending, eventually, has_outlived_its_ttl, is_free
 from virtual import VirtualClient
 
-# The core alone has neither file descriptors nor running work.
-CASES = {case["name"]: case for case in load_cases() if not {"crowd", "close"} & set(case["needs"])}
+# The core alone has no file descriptors, connections or running work.
+CASES = {case["name"]: case for case in load_cases() if not {"crowd", "close", "handshakes"} & set(case["needs"])}
 SHELL_CLIENT = ROOT / "clients/shell/lock.sh"
 
 

@@ -46,6 +46,22 @@ def requests(client, action):
     return [request for request in client.requests if request.target.endswith(action)]
 
 
+def test_only_consecutive_timeouts_lengthen_a_probe():
+    client = VirtualClient()
+
+    def seconds_of_probe(status=None):
+        serve(client, 2, lambda _: None)
+        began, probe = client.core.now, client.core.probe(0)
+        while not probe.done:
+            serve(client, 0.01, lambda _: status and {"status": status, "json": {}})
+        return round(client.core.now - began)
+
+    statuses = [503, None, None, None, None, 200, None, None]
+    assert [seconds_of_probe(it) for it in statuses] == [0, 2, 2, 6, 6, 0, 2, 2]
+    serve(client, 10, lambda _: None)
+    assert seconds_of_probe() == 2
+
+
 def test_the_core_imports_no_io():
     allowed = "__future__ collections collections.abc dataclasses datetime functools heapq itertools json math random"
     allowed += " contextlib re typing urllib.parse weakref"

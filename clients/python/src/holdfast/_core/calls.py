@@ -21,6 +21,11 @@ PAUSE_MAX = 0.5
 PROBE_EVERY = 2.0
 _FIRST_PAUSE = 0.02
 _OPEN_TRIES_MAX = 4
+# The timeouts of a probe's requests, by the number of consecutive probes that timed out. The first probe tries twice,
+# because its connection may be stale. Later probes leave more time for a slow TLS handshake.
+_PROBE_TIMEOUTS = ((FIRST_TIMEOUT, FIRST_TIMEOUT), (2 * FIRST_TIMEOUT,), (TIMEOUT_MAX,))
+# How long a probe that timed out lengthens the next one.
+_PROBE_MISS_EXPIRY = 10.0
 
 
 @dataclass(frozen=True)
@@ -48,6 +53,8 @@ class Core(Scheduler):
         self.probe_missed_at: dict[int, float] = {}
         self._served_at: dict[int, float] = {}
         self._probes: dict[int, Task[bool]] = {}
+        self._probe_misses = 0
+        self._probe_misses_expiry = -math.inf
 
     def call(
         self, request: Request, read: Callable[[Json], T], retries: Retries | None = None
@@ -128,15 +135,20 @@ class Core(Scheduler):
         return probe
 
     def _serves(self, node: int) -> Operation[bool]:
-        for _ in range(2):
+        misses = min(self._probe_misses, len(_PROBE_TIMEOUTS) - 1) if self.now < self._probe_misses_expiry else 0
+        for timeout in _PROBE_TIMEOUTS[misses]:
             sent, exchange = self.now, self.send(node, Request("/readyz", pool="probes"), self.now)
-            yield Wait(exchange, until=sent + FIRST_TIMEOUT)
+            yield Wait(exchange, until=sent + timeout)
+            has_timed_out = not exchange.done
             exchange.fail(Failure("no response to a readiness check"))
             # A proxy that does not forward this path says nothing about the node.
             if 200 <= exchange.status < 500:
                 self._served_at[node] = sent
+                self._probe_misses = 0
                 return True
             self.probe_missed_at[node] = self.now
+        if has_timed_out:
+            self._probe_misses, self._probe_misses_expiry = misses + 1, self.now + _PROBE_MISS_EXPIRY
         return False
 
 

@@ -20,8 +20,10 @@ public final class Cluster {
     private final long timeoutMs;
 
     public Cluster(List<Endpoint> endpoints, Transport transport, Scheduler scheduler, long timeoutMs) {
-        this.nodes =
-                endpoints.stream().map(it -> new Node(it, transport, scheduler)).toList();
+        var probeTimeout = new ProbeTimeout();
+        this.nodes = endpoints.stream()
+                .map(it -> new Node(it, transport, scheduler, probeTimeout))
+                .toList();
         this.current = new AtomicReference<>(nodes.get(0));
         this.transport = transport;
         this.scheduler = scheduler;

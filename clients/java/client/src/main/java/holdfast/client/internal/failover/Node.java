@@ -17,20 +17,21 @@ import java.util.function.Predicate;
 /** One node, with the limits of its connections. */
 public final class Node {
     private static final int REQUESTS_PER_LANE = 32;
-    private static final long PROBE_TIMEOUT_MS = 2000;
     private static final long PROBE_REUSE_MS = 1000;
 
     private final Endpoint endpoint;
     private final Transport transport;
     private final Scheduler scheduler;
+    private final ProbeTimeout probeTimeout;
     private final Map<Lane, Gate> lanes = new ConcurrentHashMap<>();
     private CompletableFuture<Boolean> probe = CompletableFuture.completedFuture(true);
     private long nextProbe;
 
-    Node(Endpoint endpoint, Transport transport, Scheduler scheduler) {
+    Node(Endpoint endpoint, Transport transport, Scheduler scheduler, ProbeTimeout probeTimeout) {
         this.endpoint = endpoint;
         this.transport = transport;
         this.scheduler = scheduler;
+        this.probeTimeout = probeTimeout;
     }
 
     Gate.Ticket enter(Lane lane) {
@@ -66,9 +67,12 @@ public final class Node {
         if (probe.isDone() && scheduler.now() >= nextProbe) {
             nextProbe = scheduler.now() + PROBE_REUSE_MS;
             var exchange = new Exchange(Lane.BACKGROUND, this::askReadiness, body -> true, scheduler.now());
-            Futures.always(
-                    exchange.outcome(), scheduler.at(scheduler.now() + PROBE_TIMEOUT_MS, exchange::hangUp)::cancel);
-            probe = exchange.outcome().thenApply(Outcome.Success.class::isInstance);
+            long deadline = scheduler.now() + probeTimeout.nextMs(scheduler.now());
+            Futures.always(exchange.outcome(), scheduler.at(deadline, exchange::hangUp)::cancel);
+            probe = exchange.outcome().thenApply(outcome -> {
+                probeTimeout.update(outcome, scheduler.now());
+                return outcome instanceof Outcome.Success;
+            });
             scheduler.execute(exchange);
         }
         return probe;
