@@ -152,7 +152,8 @@ export class Attempt {
     const signal = this.#signal;
     const successorDue = waitMs > settings.longPollMs ? sent + settings.longPollMs : Infinity;
     while (clock() < sent + waitMs) {
-      if (await this.#cluster.awaitOrProbe(node, response, Math.min(successorDue, sent + waitMs), signal)) return true;
+      const until = Math.min(successorDue, sent + waitMs);
+      if (await this.#cluster.awaitOrProbe(node, response, until, signal, this.#limit)) return true;
       this.#hadContact = true;
       this.#failingSince = undefined;
       if (clock() >= sent + OVERLAP_MS) this.#keepOpen(1);

@@ -5,12 +5,16 @@ import { AccessDeniedError, UnreachableError } from "../model/errors.js";
 import { type Clock, monotonicClock } from "../time/clock.js";
 import { wait, whenSettled } from "../time/wait.js";
 import { Limits } from "./limits.js";
+import { PROBE_EVERY_MS, Probes } from "./probes.js";
 
 /** How long a node may be silent before the next one is asked. */
 export const TRY_MS = 1000;
 /** A running node responds within 5 s, whatever happens to the cluster. */
 export const SILENCE_MAX_MS = 6000;
-const PROBE_EVERY_MS = 2000;
+/** After this many silent tries, a call retries more slowly, and each new try replaces the one before it. */
+const OPEN_TRIES_MAX = 4;
+const SLOW_TRY_MIN_MS = 250;
+const SLOW_TRY_MAX_MS = 3000;
 export const PAUSE_MAX_MS = 500;
 /** An unlimited wait or a watch survives an outage of this many timeouts, once it has reached the cluster. */
 export const TIMEOUTS_AFTER_CONTACT = 6;
@@ -45,7 +49,7 @@ export class Cluster {
   node = 0;
   readonly clock: Clock;
   readonly limits: Limits;
-  readonly #probes = new Map<number, { began: number; serves: Promise<boolean> }>();
+  readonly #probes: Probes;
 
   constructor(
     readonly transport: Transport,
@@ -53,6 +57,7 @@ export class Cluster {
   ) {
     this.clock = settings.clock;
     this.limits = new Limits(this.clock, transport.socketsMax);
+    this.#probes = new Probes(transport, this.clock);
   }
 
   /** Throws `RefusedError` or `UnreachableError`. */
@@ -81,12 +86,13 @@ export class Cluster {
       it.hangUp();
       open.delete(it);
     };
+    let silentTries = 0;
     try {
       for (;;) {
         signal?.throwIfAborted();
         const newest = this.send(this.node, call, retries);
         open.add(newest);
-        let until = this.clock() + retries.share(TRY_MS);
+        let until = this.clock() + retries.patienceMs(silentTries);
         while (open.size > 0) {
           const first = Promise.race([...open].map((it) => whenSettled(it.response, it)));
           if (!(await wait(this.clock, { until, or: first, signal }))) break;
@@ -102,10 +108,15 @@ export class Cluster {
             if (ended === newest) until = retries.pauseEnd(error);
           }
         }
-        if (open.has(newest)) retries.note(newest.node, new Failure("no response in time"), call.purpose, newest.sent);
+        if (open.has(newest)) {
+          silentTries++;
+          retries.note(newest.node, new Failure("no response in time"), call.purpose, newest.sent);
+        }
         if (open.size === 0) await wait(this.clock, { until, signal });
         retries.throwIfOver();
         for (const it of open) if (this.clock() >= it.sent + SILENCE_MAX_MS) finish(it);
+        // The older tries stay open, because a slow cluster responds to them first.
+        if (open.size >= OPEN_TRIES_MAX) finish(newest);
       }
     } finally {
       open.forEach(finish);
@@ -129,36 +140,21 @@ export class Cluster {
 
   /**
    * Waits briefly for the response to a long poll, and returns whether it arrived. If it did not, checks the node's
-   * readiness and throws `Failure` if the node is not ready.
+   * readiness and throws `Failure` if the node is not ready. A slow check outlasts `deadline` only briefly.
    */
-  async awaitOrProbe(node: number, response: Promise<unknown>, until: number, signal: AbortSignal): Promise<boolean> {
+  async awaitOrProbe(
+    node: number,
+    response: Promise<unknown>,
+    until: number,
+    signal: AbortSignal,
+    deadline = until,
+  ): Promise<boolean> {
     const { clock } = this;
     if (await wait(clock, { until: Math.min(clock() + PROBE_EVERY_MS, until), or: response, signal })) return true;
-    const first = Promise.race([whenSettled(response, "response"), this.#probe(node)]);
-    await wait(clock, { until: Infinity, or: first, signal });
-    if (!(await first)) throw new Failure("the node is not ready");
+    const first = Promise.race([whenSettled(response, "response"), this.#probes.isReady(node)]);
+    const hasEnded = await wait(clock, { until: Math.max(deadline, clock() + PROBE_EVERY_MS), or: first, signal });
+    if (!hasEnded || !(await first)) throw new Failure("the node is not ready");
     return (await first) === "response";
-  }
-
-  /** All waiters at a node share one request. */
-  #probe(node: number): Promise<boolean> {
-    let probe = this.#probes.get(node);
-    if (!probe || this.clock() >= probe.began + PROBE_EVERY_MS) {
-      probe = { began: this.clock(), serves: this.#serves(node).then((serves) => serves || this.#serves(node)) };
-      this.#probes.set(node, probe);
-    }
-    return probe.serves;
-  }
-
-  async #serves(node: number): Promise<boolean> {
-    const request = new AbortController();
-    // A proxy that does not forward this path says nothing about the node.
-    const serves = this.transport
-      .send(node, { path: "/readyz", isProbe: true }, request.signal)
-      .then(({ status }) => status < 500);
-    const hasResponded = await wait(this.clock, { until: this.clock() + TRY_MS, or: serves });
-    request.abort();
-    return hasResponded && serves.catch(() => false);
   }
 }
 
@@ -177,6 +173,13 @@ export class Retries {
   ) {
     this.#cluster = cluster;
     this.#since = cluster.clock();
+  }
+
+  /** How long to wait for a try. Several silent tries suggest an overload, which each new connection makes worse. */
+  patienceMs(silentTries: number): number {
+    if (silentTries + 1 < OPEN_TRIES_MAX) return this.share(TRY_MS);
+    const leftMs = this.until - this.#cluster.clock();
+    return Math.min(Math.max(leftMs / 2, SLOW_TRY_MIN_MS), SLOW_TRY_MAX_MS, leftMs);
   }
 
   /** Shortens a duration, so that several more tries fit into the remaining time. */

@@ -75,7 +75,10 @@ export class HttpTransport implements Transport {
       // Node's own `signal` option would also destroy a connection that is back in the pool.
       const hangUp = () => request.destroy(new Error("no response in time"));
       signal.addEventListener("abort", hangUp);
-      request.on("close", () => signal.removeEventListener("abort", hangUp));
+      const keepConnection = () => signal.removeEventListener("abort", hangUp);
+      request.on("close", keepConnection);
+      // With TLS, a quick response can end before Node considers the request written and closes it.
+      request.on("response", (reply) => reply.on("end", keepConnection));
       request.on("error", (error: NodeJS.ErrnoException) => {
         if (error instanceof LookupFailure) return reject(error);
         const cause = tls?.certificates.explain(error);
