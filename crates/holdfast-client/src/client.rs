@@ -16,6 +16,7 @@ use crate::http::classify::Failure;
 use crate::http::credentials::{ApiKey, Credentials};
 use crate::http::endpoint::{EndpointError, Endpoints};
 use crate::http::limits::Limits;
+use crate::http::readiness::Readiness;
 use crate::http::request::{Purpose, Request};
 use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::route::Route;
@@ -46,6 +47,7 @@ pub(crate) struct Shared {
     pub(crate) endpoints: Endpoints,
     pub(crate) transport: Transport,
     pub(crate) limits: Limits,
+    pub(crate) readiness: Readiness,
     pub(crate) api_key: Option<ApiKey>,
     pub(crate) timeout: Duration,
     pub(crate) long_poll: Duration,
@@ -143,6 +145,7 @@ impl ClientBuilder {
             endpoints,
             transport,
             limits,
+            readiness: Readiness::default(),
             api_key,
             timeout,
             long_poll,

@@ -8,6 +8,7 @@ pub(crate) mod endpoint;
 mod lane;
 pub(crate) mod limits;
 pub(crate) mod lookup;
+pub(crate) mod readiness;
 pub(crate) mod request;
 pub(crate) mod retry;
 pub(crate) mod route;

@@ -5,6 +5,7 @@
 //! would give up the place in the queue. Only the response to the newest request counts, because closing that request
 //! would give the grant back.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, select_all};
@@ -32,7 +33,6 @@ const WAIT_MAX: Duration = Duration::from_secs(600);
 /// How long a replaced request stays open.
 const OVERLAP: Duration = Duration::from_secs(5);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// An endless wait tolerates an outage of this many client timeouts, once it has seen a ready node.
 pub(crate) const TIMEOUTS_AFTER_CONTACT: u32 = 6;
 
@@ -183,9 +183,11 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
     /// Waits for the result of the newest request. Returns `None` when it is to be replaced.
     async fn newest_response(&mut self) -> Option<Result<Answer<T>, Failure>> {
         let (client, clock, long_poll) = (self.client, self.client.clock(), self.client.shared.long_poll);
+        let InFlight { at, sent, wait, generation, .. } = self.requests[self.requests.len() - 1];
+        // The end of the older request must not cancel a probe in the middle of a slow handshake.
+        let mut probe = pin!(next_probe(client, at));
         loop {
             let newest = self.requests.len() - 1;
-            let InFlight { at, sent, wait, generation, .. } = self.requests[newest];
             let any_response = async {
                 let responses = self.requests.iter_mut().map(|request| &mut request.response);
                 let (result, index, _) = select_all(responses.collect::<Vec<_>>()).await;
@@ -201,9 +203,12 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
                 }
                 () = clock.sleep_until(sent.after(long_poll)), if wait > long_poll => return None,
                 () = clock.sleep_until(sent.after(OVERLAP)), if newest > 0 => drop(self.requests.remove(0)),
-                is_ready = next_probe(client, at), if wait > PROBE_EVERY => match is_ready {
+                is_ready = &mut probe, if wait > PROBE_EVERY => match is_ready {
                     true if client.shared.transport.generation() != generation => return None,
-                    true => (self.failing_since, self.had_contact) = (None, true),
+                    true => {
+                        (self.failing_since, self.had_contact) = (None, true);
+                        probe.set(next_probe(client, at));
+                    }
                     false => return Some(Err(Failure::unknown_outcome("the node is not ready or not responding"))),
                 },
             }
@@ -222,7 +227,5 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
 /// Sleeps, then returns whether the node is ready. A node that has answered another call meanwhile is not probed.
 async fn next_probe(client: &Client, at: usize) -> bool {
     tokio::time::sleep(PROBE_EVERY).await;
-    client.shared.endpoints.responded_since(at, client.now().before(PROBE_EVERY))
-        || client.is_ready(at, PROBE_TIMEOUT).await
-        || client.is_ready(at, PROBE_TIMEOUT).await
+    client.shared.endpoints.responded_since(at, client.now().before(PROBE_EVERY)) || client.is_ready(at).await
 }

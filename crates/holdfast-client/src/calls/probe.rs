@@ -23,7 +23,7 @@ pub async fn status_of(url: &str, within: Duration) -> Result<u16, String> {
 
 /// The body of a `GET` of an `http://` URL, or an error message. Any status but 200 is an error.
 pub async fn text_of(url: &str, within: Duration) -> Result<String, String> {
-    text(url, get(&Transport::new(Tls::None, within), url, None, ANY_LATE_RESULT, within).await?)
+    text(url, get(&Transport::new(Tls::None, within.into()), url, None, ANY_LATE_RESULT, within).await?)
 }
 
 impl Credentials {
@@ -37,7 +37,9 @@ impl Credentials {
             Self { api_key: None, .. } => Tls::Fixed(Box::new(holdfast_tls::probe_client_config())),
             _ => Tls::Fixed(Box::new(self.tls_config().map_err(|error| error.to_string())?)),
         };
-        Ok(get(&Transport::new(tls, timeout), url, self.api_key.as_ref(), ANY_LATE_RESULT, timeout).await?.0)
+        Ok(get(&Transport::new(tls, timeout.into()), url, self.api_key.as_ref(), ANY_LATE_RESULT, timeout)
+            .await?
+            .0)
     }
 }
 
@@ -57,8 +59,16 @@ impl Client {
         text(&url, get(&self.shared.transport, &url, key, ANY_LATE_RESULT, timeout).await?)
     }
 
-    /// Whether the node at an endpoint is ready. A 4xx counts as ready: a proxy may not forward this path.
-    pub(crate) async fn is_ready(&self, at: usize, timeout: Duration) -> bool {
+    /// Whether the node at an endpoint is ready. Concurrent callers share one probe.
+    pub(crate) async fn is_ready(&self, at: usize) -> bool {
+        let client = self.clone();
+        let probe =
+            async move { client.shared.readiness.check(|timeout| client.ask_readiness(at, timeout)).await };
+        self.shared.readiness.share(at, Box::pin(probe)).await
+    }
+
+    /// A 4xx counts as ready, because a proxy may not forward this path.
+    async fn ask_readiness(&self, at: usize, timeout: Duration) -> bool {
         let url = format!("{}/readyz", self.shared.endpoints.url(at));
         // Slow DNS must not make a waiter leave a node that it is already connected to.
         get(&self.shared.transport, &url, None, Fallback::LastKnown { since: Instant::now() }, timeout)

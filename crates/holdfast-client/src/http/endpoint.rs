@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use reqwest::Url;
 
+use super::lane::ConnectTimeout;
 use super::lookup::Lookup;
 use crate::time::clock::Moment;
 
@@ -119,9 +120,10 @@ impl Endpoints {
     }
 
     /// The timeout covers all addresses of a host name and the TLS handshake, so it is longer where these are needed.
-    pub(crate) fn connect_timeout(&self) -> Duration {
+    pub(crate) fn connect_timeout(&self) -> ConnectTimeout {
         let is_tcp_only = self.urls.iter().all(|url| url.scheme() == "http" && url.domain().is_none());
-        Duration::from_secs(if is_tcp_only { 1 } else { 3 })
+        let first = Duration::from_secs(if is_tcp_only { 1 } else { 3 });
+        ConnectTimeout { first, after_failure: if self.first_https().is_some() { 2 * first } else { first } }
     }
 
     /// Moves on from endpoint `at`, unless another call has done so already.

@@ -1,6 +1,8 @@
 //! A connection pool for one kind of request, with failover between a host's IP addresses.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use holdfast_tls::rustls::ClientConfig;
@@ -20,20 +22,37 @@ tokio::task_local! {
     static ADDRESSES: Option<HostAddresses>;
 }
 
+/// The time limit for a new connection, including its TLS handshake.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ConnectTimeout {
+    /// Short, so that a new client quickly gets past a frozen node.
+    pub(super) first: Duration,
+    /// Applies once a request has failed, because handshakes are slow while a whole fleet reconnects.
+    pub(super) after_failure: Duration,
+}
+
+impl From<Duration> for ConnectTimeout {
+    fn from(timeout: Duration) -> Self {
+        Self { first: timeout, after_failure: timeout }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Lane {
     pub(super) client: reqwest::Client,
+    /// Whether `client` may have an idle connection, or one to a remembered address.
+    pub(super) is_used: Arc<AtomicBool>,
     config: Option<ClientConfig>,
-    connect_timeout: Duration,
+    connect_timeout: ConnectTimeout,
     resolver: Resolver,
     reset_at: Option<Instant>,
 }
 
 impl Lane {
-    pub(super) fn new(config: Option<ClientConfig>, connect_timeout: Duration) -> Self {
+    pub(super) fn new(config: Option<ClientConfig>, connect_timeout: ConnectTimeout) -> Self {
         let resolver = Resolver::default();
-        let client = http_client(config.clone(), connect_timeout, resolver.clone());
-        Self { client, config, connect_timeout, resolver, reset_at: None }
+        let client = http_client(config.clone(), connect_timeout.first, resolver.clone());
+        Self { client, is_used: Arc::default(), config, connect_timeout, resolver, reset_at: None }
     }
 
     /// Drops the idle connections and moves on to the host's next address. Ignores failures of requests that began before
@@ -42,9 +61,15 @@ impl Lane {
         if Some(try_began) < self.reset_at {
             return false;
         }
+        let ConnectTimeout { first, after_failure } = self.connect_timeout;
+        let timeout_grows = self.reset_at.is_none() && first < after_failure;
         self.reset_at = Some(Instant::now());
-        *self.resolver.skipped.entry(host.to_owned()).or_default() += 1;
-        self.client = http_client(self.config.clone(), self.connect_timeout, self.resolver.clone());
+        *self.resolver.skipped().entry(host.to_owned()).or_default() += 1;
+        // An unused client stays, so that a slow handshake that is still running yields a connection for the next request.
+        if timeout_grows || self.is_used.load(Ordering::Relaxed) {
+            self.client = http_client(self.config.clone(), after_failure, self.resolver.clone());
+            self.is_used = Arc::default();
+        }
         true
     }
 }
@@ -71,12 +96,18 @@ struct NoAddresses;
 #[derive(Clone, Debug, Default)]
 struct Resolver {
     /// For each host, the number of resolved addresses to rotate from the front of the list to the back.
-    skipped: HashMap<String, usize>,
+    skipped: Arc<Mutex<HashMap<String, usize>>>,
+}
+
+impl Resolver {
+    fn skipped(&self) -> MutexGuard<'_, HashMap<String, usize>> {
+        self.skipped.lock().expect("the mutex is not poisoned")
+    }
 }
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        let skipped = self.skipped.get(name.as_str()).copied().unwrap_or_default();
+        let skipped = self.skipped().get(name.as_str()).copied().unwrap_or_default();
         let found = ADDRESSES.try_with(Clone::clone).ok().flatten();
         Box::pin(async move {
             let mut found = found.ok_or(NoAddresses)?.to_vec();

@@ -1,5 +1,6 @@
 //! Sends one HTTP request, without retries.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,7 @@ use reqwest::header::{ACCEPT, CONTENT_TYPE};
 use super::classify::Failure;
 use super::credentials::ApiKey;
 use super::diagnose::{describe, explain_without_certificates};
-use super::lane::{self, Lane};
+use super::lane::{self, ConnectTimeout, Lane};
 use super::request::{Purpose, Request};
 use super::route::Route;
 
@@ -23,7 +24,7 @@ const BODY_LEN_MAX: usize = 64 * 1024 * 1024;
 #[derive(Debug)]
 pub(crate) struct Transport {
     tls: Tls,
-    connect_timeout: Duration,
+    connect_timeout: ConnectTimeout,
     pool: Mutex<Pool>,
 }
 
@@ -58,7 +59,7 @@ impl Tls {
 }
 
 impl Pool {
-    fn new(tls: &Tls, generation: u64, connect_timeout: Duration) -> Self {
+    fn new(tls: &Tls, generation: u64, connect_timeout: ConnectTimeout) -> Self {
         let (config, handshake) = match tls {
             Tls::None => (None, None),
             Tls::Fixed(config) => (Some(ClientConfig::clone(config)), None),
@@ -68,7 +69,8 @@ impl Pool {
             }
         };
         Self {
-            holders: Lane::new(config.clone(), connect_timeout),
+            // A renewal tries the next node while it is still connecting, so a short timeout would gain nothing.
+            holders: Lane::new(config.clone(), connect_timeout.after_failure.into()),
             probes: Lane::new(config.clone(), connect_timeout),
             others: Lane::new(config, connect_timeout),
             handshake,
@@ -86,7 +88,7 @@ impl Pool {
 }
 
 impl Transport {
-    pub(crate) fn new(tls: Tls, connect_timeout: Duration) -> Self {
+    pub(crate) fn new(tls: Tls, connect_timeout: ConnectTimeout) -> Self {
         Self { pool: Mutex::new(Pool::new(&tls, tls.generation(), connect_timeout)), tls, connect_timeout }
     }
 
@@ -125,9 +127,11 @@ impl Transport {
         key: Option<&ApiKey>,
     ) -> Result<Response, Failure> {
         let url = format!("{base}{}", request.path);
-        let (client, handshake) = {
+        let (client, is_used, handshake) = {
             let mut pool = self.pool();
-            (pool.lane(request.purpose).client.clone(), pool.handshake.clone())
+            let lane = pool.lane(request.purpose);
+            lane.is_used.fetch_or(matches!(route, Route::Remembered(_)), Ordering::Relaxed);
+            (lane.client.clone(), lane.is_used.clone(), pool.handshake.clone())
         };
         let mut builder = client.request(request.method.clone(), url).header(ACCEPT, "application/json");
         if let Some(key) = key {
@@ -140,13 +144,27 @@ impl Transport {
             Some(handshake) => handshake.explain(error),
             None => explain_without_certificates(error),
         };
-        lane::send(builder, route.addresses()).await.map_err(|error| match explain(&error) {
+        let began = Instant::now();
+        let result = lane::send(builder, route.addresses()).await;
+        is_used.fetch_or(result.is_ok(), Ordering::Relaxed);
+        if let Some(host) = result.as_ref().err().and_then(host_of_tls_timeout)
+            && matches!(request.purpose, Purpose::Other)
+        {
+            // The caller does not reset a lane for a request that was never sent, but the retry needs the longer timeout.
+            self.reset(host, request.purpose, began);
+        }
+        result.map_err(|error| match explain(&error) {
             _ if lane::needs_addresses(&error) => Failure::NeedsLookup,
             Some(why) => Failure::Tls(why),
             None if error.is_connect() || error.is_builder() => Failure::NotConnected(describe(&error)),
             None => Failure::unknown_outcome(describe(&error)),
         })
     }
+}
+
+/// The host, if the error is a timeout while opening an HTTPS connection.
+fn host_of_tls_timeout(error: &reqwest::Error) -> Option<&str> {
+    error.url().filter(|url| url.scheme() == "https" && error.is_connect() && error.is_timeout())?.host_str()
 }
 
 pub(crate) async fn read_body(mut response: Response) -> Result<Bytes, Failure> {

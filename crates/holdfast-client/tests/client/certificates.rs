@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use holdfast_client::api::Token;
 use holdfast_client::{CallError, Certificates, Client, Consistency, Page};
 
 use crate::certificate_cases::check_all;
@@ -53,4 +54,33 @@ async fn a_waiter_retries_its_request_with_a_renewed_certificate() {
     fake.until_seen("acquire", 2).await;
     let seen = fake.seen("acquire");
     assert_eq!((seen[1].token(), seen[1].certificate.as_deref()), (seen[0].token(), Some("renewed")));
+}
+
+#[tokio::test]
+async fn a_retry_and_a_renewal_wait_for_a_slow_handshake() {
+    let pki = Pki::new();
+    let fake = Fake::start_tls(&pki, |seen| agree(seen, 60_000)).await;
+    fake.delay_handshakes(Duration::from_millis(3_500));
+    let certificates = Certificates::open(&pki.client_directory()).unwrap();
+    let client = Client::builder().endpoints([fake.url()]).certificates(certificates);
+    let client = client.timeout(Duration::from_secs(30)).build().unwrap();
+    let token = Token::new("0123456789abcdef").unwrap();
+    let (backup, renewal) = tokio::join!(client.backup(), client.renew("db", &token, None));
+    backup.unwrap();
+    renewal.unwrap();
+}
+
+#[tokio::test]
+async fn a_holder_keeps_the_connection_of_a_slow_handshake() {
+    let pki = Pki::new();
+    let fake = Fake::start_tls(&pki, |seen| agree(seen, 9_000)).await;
+    let frozen = [Fake::start_tls(&pki, |_| Reply::Hang).await, Fake::start_tls(&pki, |_| Reply::Hang).await];
+    let certificates = Certificates::open(&pki.client_directory()).unwrap();
+    let client = Client::builder().endpoints([fake.url(), frozen[0].url(), frozen[1].url()]);
+    let client = client.certificates(certificates).build().unwrap();
+    let _guard = hold(&client, Duration::from_secs(9)).await;
+    fake.delay_handshakes(Duration::from_millis(1_500));
+    fake.until_seen("renew", 1).await;
+    fake.delay_handshakes(Duration::from_secs(600));
+    fake.until_seen("renew", 2).await;
 }

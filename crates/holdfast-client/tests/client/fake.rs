@@ -174,6 +174,7 @@ type Script = Box<dyn FnMut(&Seen) -> Reply + Send>;
 
 struct State {
     tls: Option<NodeTls>,
+    handshake_delay: Mutex<Option<Duration>>,
     script: Mutex<Script>,
     seen: Mutex<Vec<Seen>>,
     count: watch::Sender<usize>,
@@ -211,6 +212,7 @@ impl Fake {
         let url = format!("{scheme}://{}", listener.local_addr().unwrap());
         let state = Arc::new(State {
             tls,
+            handshake_delay: Mutex::default(),
             script: Mutex::new(script),
             seen: Mutex::default(),
             count: watch::Sender::new(0),
@@ -233,6 +235,12 @@ impl Fake {
 
     pub(crate) fn url(&self) -> String {
         self.url.clone()
+    }
+
+    /// Waits this long before it reads from each new connection.
+    #[allow(dead_code, reason = "the binary's tests do not use it")]
+    pub(crate) fn delay_handshakes(&self, delay: Duration) {
+        *self.state.handshake_delay.lock().unwrap() = Some(delay);
     }
 
     /// Follows another script from now on.
@@ -285,6 +293,10 @@ async fn accept(listener: TcpListener, state: Arc<State>) {
 async fn serve(stream: TcpStream, state: Arc<State>) {
     let open = state.open.fetch_add(1, Ordering::SeqCst) + 1;
     state.open_max.fetch_max(open, Ordering::SeqCst);
+    let delay = *state.handshake_delay.lock().unwrap();
+    if let Some(delay) = delay {
+        tokio::time::sleep(delay).await;
+    }
     match &state.tls {
         None => serve_http(stream, None, &state).await,
         Some(tls) => match TlsAcceptor::from(tls.server_config()).accept(stream).into_fallible().await {
