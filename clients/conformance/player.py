@@ -43,11 +43,20 @@ class Request:
         return {**head, "body": body, "open": self.open, "age_ms": int(self.age_ms)}
 
 
+@dataclass
+class Handshakes:
+    """How long the nodes wait before they read from a new connection, and how many they have accepted."""
+
+    delay_ms: float = 0
+    count: int = 0
+
+
 class Subject(Protocol):
     """A client under test, with the nodes that it talks to."""
 
     requests: list[Request]
     outputs: list[Json]
+    handshakes: Handshakes
 
     def send(self, command: Json) -> None:
         """Gives the driver a command."""
@@ -92,6 +101,10 @@ class Player:
                     self._answer(pattern, step["answer"])
                     if not step.get("once"):
                         self._standing_answers.append((pattern, step["answer"]))
+            case {"handshake_ms": ms}:
+                self._subject.handshakes.delay_ms, self._subject.handshakes.count = ms, 0
+            case {"connections_max": limit, "quiet_ms": ms}:
+                self._await_last_connection(limit, ms / 1000)
             case {"output": pattern}:
                 self._take_output(pattern)
             case {"no_request": pattern}:
@@ -109,6 +122,16 @@ class Player:
                 self._await(lambda: self._matches(pattern, self._status()), "the status never matched")
             case _:
                 raise Failure("unknown step")
+
+    def _await_last_connection(self, limit: int, quiet_s: float) -> None:
+        while self._subject.handshakes.count <= limit:
+            if not self._connects_within(quiet_s):
+                return
+        raise Failure(f"the client opened {self._subject.handshakes.count} connections")
+
+    def _connects_within(self, seconds: float) -> bool:
+        before = self._subject.handshakes.count
+        return self._happens(lambda: self._subject.handshakes.count > before, seconds)
 
     def _status(self) -> Json:
         self._subject.send({"command": "status"})

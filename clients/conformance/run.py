@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from player import Failure, Json, Player, Request, body_of, load_cases
+from player import Failure, Handshakes, Json, Player, Request, body_of, load_cases
 
 NODES = 3
 POLL_S = 0.01
@@ -76,7 +76,8 @@ class Driver:
     def __init__(self, command: Sequence[str], env: dict[str, str]) -> None:
         self.requests: list[Request] = []
         self.outputs: list[Json] = []
-        self._nodes = [Node(number, self.requests) for number in range(NODES)]
+        self.handshakes = Handshakes()
+        self._nodes = [Node(number, self.requests, self.handshakes) for number in range(NODES)]
         inherited = {name: value for name, value in os.environ.items() if not name.startswith("HOLDFAST_")}
         endpoints = ",".join(f"http://127.0.0.1:{node.server_port}" for node in self._nodes)
         self._process = subprocess.Popen(
@@ -101,6 +102,7 @@ class Driver:
             raise Failure("the driver has ended")
         began = time.monotonic()
         for node in select.select(self._nodes, [], [], POLL_S)[0]:
+            self.handshakes.count += 1
             node.handle_request()
         return time.monotonic() - began
 
@@ -126,10 +128,11 @@ class Node(ThreadingHTTPServer):
 
     request_queue_size = 512  # A crowd connects all at once.
 
-    def __init__(self, number: int, requests: list[Request]) -> None:
+    def __init__(self, number: int, requests: list[Request], handshakes: Handshakes) -> None:
         super().__init__(("127.0.0.1", 0), _Handler)
         self.number = number
         self.requests = requests
+        self.handshakes = handshakes
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -138,6 +141,7 @@ class _Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def handle(self) -> None:
+        time.sleep(self.server.handshakes.delay_ms / 1000)
         with suppress(ConnectionError):
             super().handle()
 
