@@ -1,6 +1,7 @@
 //! Runs the `console` blocks of a page, and compares the output with what the page shows.
 //!
-//! Numbers and ids may differ. A last line `…` stands for further output. A command without shown output must succeed.
+//! Numbers, sizes and ids may differ. A last line `…` stands for further output. A command without shown output must
+//! succeed.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -83,7 +84,9 @@ impl Terminal {
         for (shown, actual) in pairs().filter(|(shown, _)| is_number(shown) && shown.len() >= ID_LEN_MIN) {
             self.replace(shown, actual);
         }
-        expected.len() == actual.len() && pairs().all(|(a, b)| a == b || (is_number(a) && is_number(b)))
+        let is_unit = |word: &str| ["B", "KiB", "MiB", "GiB", "TiB"].contains(&word);
+        expected.len() == actual.len()
+            && pairs().all(|(a, b)| a == b || (is_number(a) && is_number(b)) || (is_unit(a) && is_unit(b)))
     }
 }
 
