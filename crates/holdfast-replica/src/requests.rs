@@ -33,7 +33,7 @@ pub use checks::{CheckKind, Restart, Severity};
 pub use cluster_health::{ClusterHealth, HealthStatus};
 pub use cluster_status::{ClusterStatus, Member, Role};
 pub use components::{COMMIT_TIME_MIN, PeerMessageHandler};
-pub use keys::call::{KeyCall, TransactFailure};
+pub use keys::call::{KeyCall, KeyQuota, TransactFailure};
 pub use keys::upstream::PAUSE_TIMEOUT;
 pub use readiness::{Check, Warning};
 pub use replica::Replica;

@@ -257,3 +257,26 @@ async fn quotas_cover_the_bytes_of_keys_and_the_subscriptions_of_all_connections
     first.ask("UNSUBSCRIBE").await;
     assert_eq!(second.ask("PSUBSCRIBE b*").await, "[psubscribe, b*, 1]");
 }
+
+#[tokio::test]
+async fn the_default_byte_quota_leaves_room_in_the_budget_and_lets_holders_finish() {
+    let secured = Secured::start(Setup::nodes(1).with_redis(), &["--table-max-memory", "200KiB"]).await;
+    secured.apply(&section("billing", "hold = ['*']\nmost = { holds = 9, key_bytes = 999999 }")).await;
+    let mut billing = with_certificate(&secured, "billing").await;
+    let value = "v".repeat(50_000);
+    assert_eq!(billing.ask("SET lock token NX PX 600000").await, "OK");
+    assert_eq!(billing.ask("SET permits 9").await, "OK");
+    for key in ["a", "b", "c"] {
+        assert_eq!(billing.call(&["SET", key, &value]).await, "OK", "an explicit quota is not lowered");
+    }
+
+    secured.apply(&section("billing", "hold = ['*']\nmost = { holds = 9 }")).await;
+    let rejection = billing.call(&["SET", "d", &value]).await;
+    rejection.has("-ERR quota_full");
+    rejection.has("102400");
+    assert_eq!(with_certificate(&secured, "olga").await.ask("SET other token NX").await, "OK");
+
+    let renewal = format!("SET lock {} XX PX 600000", "t".repeat(100));
+    billing.pipeline(&[&renewal, "INCR permits", "SET e v"]).await.has("[OK, 10, -ERR quota_full");
+    assert_eq!(billing.pipeline(&["DEL lock a", "SET e v"]).await, "[2, OK]");
+}

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use holdfast_core::keys::{KEY_BYTES_DEFAULT, Refusal};
-use holdfast_core::{Caller, Owner};
+use holdfast_core::{Caller, Growth, Owner};
 
 use crate::propose::error::{CallFailure, RequestError};
 use crate::requests::replica::Replica;
@@ -26,8 +26,8 @@ pub struct KeyCall {
     pub caller: Option<Caller>,
     /// The maximum total size of all keys, in bytes.
     pub bytes_max: u64,
-    /// The caller's quota for key storage, in bytes.
-    pub key_bytes_max: Option<u64>,
+    /// The caller's quota for key storage.
+    pub key_quota: Option<KeyQuota>,
     /// The request's timeout.
     pub timeout: Duration,
     /// Setting this cancels the request, unless its transaction has already been sent.
@@ -42,7 +42,7 @@ impl KeyCall {
             connection,
             caller: None,
             bytes_max: KEY_BYTES_DEFAULT,
-            key_bytes_max: None,
+            key_quota: None,
             timeout: CALL_TIMEOUT,
             is_withdrawn: None,
         }
@@ -51,6 +51,29 @@ impl KeyCall {
     /// The name of the authenticated caller.
     pub fn caller_name(&self) -> Option<&str> {
         self.caller.as_ref().map(|caller| caller.name.as_str())
+    }
+}
+
+/// A caller's quota for key storage.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyQuota {
+    /// The access policy specifies this many bytes.
+    Explicit(u64),
+    /// Half of the key space's limit or of the memory budget, whichever is smaller.
+    Default,
+}
+
+impl KeyQuota {
+    /// The limit that a transaction carries in its log entry.
+    ///
+    /// The budget limits only new state. It can fall far below what a caller already uses, and that caller must still be
+    /// able to renew and release its locks.
+    pub(super) fn bytes(self, key_space_bytes: u64, budget_bytes: Option<u64>, growth: Growth) -> u64 {
+        match (self, budget_bytes) {
+            (Self::Explicit(bytes), _) => bytes,
+            (Self::Default, Some(budget)) if growth == Growth::NewState => key_space_bytes.min(budget) / 2,
+            (Self::Default, _) => key_space_bytes / 2,
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use holdfast_core::keys::{
     Author, CallId, Draft, Proposal, RESERVATION_MS, Transaction, TransactionId, Verdict,
 };
 use holdfast_core::planted::{Bug, planted};
-use holdfast_core::{ClusterTime, ClusterVersion, CommandOutput, LockTable, Op};
+use holdfast_core::{ClusterTime, ClusterVersion, CommandOutput, Growth, LockTable, Op};
 use openraft_rt::Instant as _;
 
 use super::call::{KeyCall, TransactFailure, cluster_connection};
@@ -247,7 +247,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
             return Ok(CommitResult::RunAgain(Outdated::ExpiryPending));
         }
         if commits_time {
-            let (verdict, op) = self.propose(proposal.only_clock(), false).await?;
+            let (verdict, op) = self.propose(proposal.only_clock(), Growth::None, false).await?;
             return Ok(self.follow_verdict(verdict, &op).await);
         }
         Ok(CommitResult::ReadConfirmed)
@@ -283,7 +283,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         }
         let under_way = self.inner.proposals.admit(purpose, work, self.time_left()).await?;
         self.inner.memory_budget.check(|| growth)?; // The table may have filled up during the wait.
-        let (verdict, op) = self.propose(proposal, reserves).await?;
+        let (verdict, op) = self.propose(proposal, growth, reserves).await?;
         drop(under_way);
         Ok(self.follow_verdict(verdict, &op).await)
     }
@@ -311,7 +311,12 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         CommitResult::RunAgain(Outdated::Conflict)
     }
 
-    async fn propose(&mut self, proposal: Proposal, reserves: bool) -> Result<(Verdict, Op), CallFailure> {
+    async fn propose(
+        &mut self,
+        proposal: Proposal,
+        growth: Growth,
+        reserves: bool,
+    ) -> Result<(Verdict, Op), CallFailure> {
         self.inner.check_serving()?;
         self.inner.check_disk_not_full()?;
         let time_left = self.time_left();
@@ -322,7 +327,7 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         let id = TransactionId { call: self.id, number: awaited.number, oldest_awaited };
         let connection = cluster_connection(self.id.node, self.id.boot, self.client.connection);
         let author = Author { owner: self.client.owner.clone(), connection };
-        let op = self.op_of(Box::new(Transaction { id, reserves, author, proposal }));
+        let op = self.op_of(Box::new(Transaction { id, reserves, author, proposal }), growth);
         let mode = Mode::WhileAwaited(self.client.is_withdrawn.clone());
         // A call that is dropped meanwhile does not learn whether it has got a reservation.
         let was_reserved = std::mem::replace(&mut self.may_be_reserved, true);
@@ -336,9 +341,11 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         }
     }
 
-    fn op_of(&self, transaction: Box<Transaction>) -> Op {
-        let op = match self.client.key_bytes_max {
-            Some(key_bytes) if self.inner.effects.version.get() >= ClusterVersion::KEY_QUOTAS => {
+    fn op_of(&self, transaction: Box<Transaction>, growth: Growth) -> Op {
+        let op = match self.client.key_quota {
+            Some(quota) if self.inner.effects.version.get() >= ClusterVersion::KEY_QUOTAS => {
+                let budget = self.inner.memory_budget.usage().map(|usage| usage.budget.bytes);
+                let key_bytes = quota.bytes(self.client.bytes_max, budget, growth);
                 Op::TransactWithQuota { transaction, key_bytes }
             }
             Some(_) | None => Op::Transact(transaction),

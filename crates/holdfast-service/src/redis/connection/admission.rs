@@ -7,7 +7,7 @@ use holdfast_api::latest::ErrorCode;
 use holdfast_core::ClusterVersion;
 use holdfast_core::keys::Key;
 use holdfast_redis::{Access, ErrorKind, Kind, Reply};
-use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall};
+use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall, KeyQuota};
 use tokio::time::Instant;
 
 use super::caller::{RedisCaller, Request};
@@ -134,7 +134,8 @@ impl RedisService {
             call.caller = context.caller();
             // A caller with a hold quota must not be able to block other callers' locks by filling the key space.
             let quotas = context.quotas();
-            call.key_bytes_max = quotas.key_bytes.map(u64::from).or(quotas.holds.map(|_| call.bytes_max / 2));
+            let explicit = quotas.key_bytes.map(|bytes| KeyQuota::Explicit(bytes.into()));
+            call.key_quota = explicit.or(quotas.holds.map(|_| KeyQuota::Default));
         }
         if operation == Operation::RunCommands {
             let upgraded =
