@@ -1,5 +1,6 @@
 //! Linux implementations.
 
+mod cgroup;
 mod huge_pages;
 mod processes;
 mod usage;
@@ -16,12 +17,13 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, getpid, getppid, set_child_subreaper, set_parent_process_death_signal};
 use socket2::Socket;
 
+pub use self::cgroup::{memory_hierarchical_max, memory_high, memory_max};
 pub use self::huge_pages::{disable_huge_pages, restore_huge_pages};
 pub use self::processes::{
     environment_contains, find_process, for_each_process, newest_start_order, own_process, set_tag,
     signal_process,
 };
-pub use self::usage::{memory_max, memory_needed, open_descriptors, process_stat};
+pub use self::usage::{memory_needed, open_descriptors, process_stat};
 use crate::stat::{FileId, file_id};
 
 /// Has the kernel kill this process as soon as the thread that forked it is gone. It is async-signal-safe.

@@ -109,6 +109,16 @@ pub fn memory_max() -> Option<u64> {
     None
 }
 
+/// There are no cgroups, and so no limit.
+pub fn memory_hierarchical_max() -> Option<u64> {
+    None
+}
+
+/// There are no cgroups, and so no limit.
+pub fn memory_high() -> Option<u64> {
+    None
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,6 +1,7 @@
 //! One node: its replica, its listeners, and its life from start to stop.
 
 mod liveness;
+mod memory_limit;
 mod ports;
 
 use std::convert::Infallible;
@@ -24,8 +25,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 pub use self::liveness::Liveness;
+use self::memory_limit::NodeBudget;
 use self::ports::{ClientPorts, RedisSockets};
-use crate::config::{BackupPlan, ServeConfig, TableBudget};
+use crate::config::{BackupPlan, ServeConfig};
 use crate::error::ServeError;
 use crate::http::{App, Http, PageHosts, RequestLog};
 use crate::issuer_keys::IssuerKeys;
@@ -139,6 +141,9 @@ impl Node {
         ));
         let issuer_keys =
             IssuerKeys::new(config.issuers, transport.certificates().cloned(), &config.data_dir);
+        // Log the budget before loading the table, which can get the node killed.
+        let budget = NodeBudget::read(config.table_budget);
+        budget.log_changes(config.node_id, None);
         let options = NodeOptions {
             node_id: config.node_id,
             skip_entries: config.skip_entries.clone(),
@@ -153,7 +158,7 @@ impl Node {
             max_cluster_version: config.max_cluster_version,
             announced,
             timing: config.timing,
-            table_bytes_max: config.table_budget.bytes(),
+            table_bytes_max: budget.bytes,
             version: version.into(),
             supported_versions: VersionRange::SUPPORTED,
             metric_prefixes: config.metric_prefixes,
@@ -180,7 +185,7 @@ impl Node {
         tasks.spawn(async move { upstream.maintain().await });
         let service = app.service.clone();
         tasks.spawn(async move { match service.follow_issuers(issuer_keys).await {} });
-        tasks.spawn(follow_memory_limit(app.service.clone(), config.table_budget));
+        tasks.spawn(budget.follow(app.service.clone(), config.table_budget));
         let health_port = http_port(routes::health_router(&app), &transport);
         tasks.spawn(auxiliary::serve(health_listeners, health_port));
         let redis = addresses.redis.is_some().then(|| {
@@ -316,16 +321,6 @@ impl Node {
         }
         tracing::info!(node_id = service.node_id(), "stopped");
         Ok(())
-    }
-}
-
-/// Updates the lock table's budget when the memory limit of the running node changes.
-async fn follow_memory_limit(service: Arc<Service>, budget: TableBudget) -> Infallible {
-    loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        if let Ok(bytes) = tokio::task::spawn_blocking(move || budget.bytes()).await {
-            service.set_table_bytes_max(bytes);
-        }
     }
 }
 

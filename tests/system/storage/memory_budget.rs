@@ -163,3 +163,16 @@ async fn a_cache_that_overwrites_its_keys_cannot_use_up_the_room_for_releases() 
     assert_eq!(redis.ask("INCR permits").await.number(), 10);
     assert_eq!(redis.call(&["EVAL", RELEASE, "2", "lock", "signal"]).await.number(), 1);
 }
+
+#[tokio::test]
+async fn a_budget_that_cannot_fit_is_logged_and_does_not_affect_the_health() {
+    let args = vec!["--table-max-memory".into(), "102400GiB".into()];
+    let cluster = Setup { args, ..Setup::nodes(1) }.start().await;
+    eventually(PATIENCE, "the warning", async || {
+        cluster.node(1).log().contains("budget of 100.0 TiB does not fit").then_some(())
+    })
+    .await;
+    assert!(cluster.node(1).log().contains("budget is 100.0 TiB, set by table_max_memory"));
+    let status = cluster.status(1).await.unwrap().0;
+    assert!(!status.to_string().contains("budget"), "{status}");
+}

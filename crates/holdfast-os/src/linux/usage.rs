@@ -1,7 +1,6 @@
 //! Resource usage of this process, from `/proc` and `/sys`. These functions read files, so they block.
 
 use std::fs;
-use std::path::Path;
 use std::sync::OnceLock;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -26,35 +25,6 @@ pub fn memory_needed() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     let kib = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
     Some(kib.trim().trim_end_matches(" kB").parse::<u64>().ok()? * 1024)
-}
-
-/// The cgroup memory limit of this process, in bytes; none if unlimited.
-pub fn memory_max() -> Option<u64> {
-    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    let limits = groups.lines().filter_map(memory_cgroup).flat_map(|(root, group, file)| {
-        let above = Path::new(group)
-            .ancestors()
-            .map(move |above| Path::new(root).join(above.strip_prefix("/").unwrap_or(above)).join(file));
-        above.filter_map(|file| fs::read_to_string(file).ok()?.trim().parse::<u64>().ok()).collect::<Vec<_>>()
-    });
-    limits.min().filter(|limit| *limit < UNLIMITED)
-}
-
-/// cgroup v1 reports "unlimited" as a number near 2^63.
-const UNLIMITED: u64 = 1 << 60;
-
-/// Locates the memory limit from a line of `/proc/self/cgroup`: mount point, group and file name.
-fn memory_cgroup(line: &str) -> Option<(&'static str, &str, &'static str)> {
-    let mut parts = line.splitn(3, ':').skip(1);
-    let (controllers, group) = (parts.next()?, parts.next()?);
-    match controllers {
-        "" => Some(("/sys/fs/cgroup", group, "memory.max")),
-        _ => controllers.split(',').any(|controller| controller == "memory").then_some((
-            "/sys/fs/cgroup/memory",
-            group,
-            "memory.limit_in_bytes",
-        )),
-    }
 }
 
 /// The units of the numbers in `/proc`.
@@ -124,21 +94,10 @@ mod tests {
     }
 
     #[test]
-    fn the_memory_limit_is_located_in_cgroup_v1_and_v2() {
-        let first = Some(("/sys/fs/cgroup/memory", "/a:b", "memory.limit_in_bytes"));
-        assert_eq!(memory_cgroup("7:cpu,memory:/a:b"), first);
-        assert_eq!(
-            memory_cgroup("0::/system.slice"),
-            Some(("/sys/fs/cgroup", "/system.slice", "memory.max"))
-        );
-        assert_eq!(memory_cgroup("3:pids:/a"), None);
-        assert!(memory_needed().unwrap() > 10_000);
-    }
-
-    #[test]
     fn this_process_has_memory_threads_and_descriptors() {
         let stat = process_stat().unwrap();
         assert!(stat.resident_bytes > 100_000 && stat.virtual_bytes >= stat.resident_bytes, "{stat:?}");
+        assert!(memory_needed().unwrap() > 10_000);
         assert!(stat.threads >= 1, "{stat:?}");
         let open = open_descriptors().unwrap();
         assert!(open >= 3 && open <= descriptors::descriptors_max().unwrap(), "{open}");

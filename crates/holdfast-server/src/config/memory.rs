@@ -30,14 +30,9 @@ impl TableBudget {
         }
     }
 
-    /// The budget under the current memory limit. It reads files in `/proc` and `/sys`.
-    pub(crate) fn bytes(self) -> Option<u64> {
-        self.within(holdfast_os::memory_max().into_iter().chain(holdfast_os::physical_memory()).min())
-    }
-
     /// Two tables must fit, because a follower loads the leader's snapshot before it drops its own table. The third
     /// share is for clients, log entries and snapshots in progress (docs/design/memory-budget.md).
-    fn within(self, limit: Option<u64>) -> Option<u64> {
+    pub(crate) fn within(self, limit: Option<u64>) -> Option<u64> {
         match self {
             Self::Derived { nodes } => {
                 let share = limit? / nodes;
@@ -69,7 +64,6 @@ mod tests {
         let mib = |nodes, limit: u64| TableBudget::Derived { nodes }.within(Some(limit << 20)).unwrap() >> 20;
         assert_eq!([128, 512, 1_024, 2_048, 4_096].map(|limit| mib(1, limit)), [25, 102, 256, 597, 1_280]);
         assert_eq!(mib(3, 1_536), 102);
-        assert!(TableBudget::parse(None).unwrap().bytes().is_some(), "every machine has a limit");
     }
 
     #[test]
