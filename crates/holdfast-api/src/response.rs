@@ -382,6 +382,14 @@ pub struct Cluster {
     #[serde(default)]
     #[cfg_attr(feature = "openapi", schema(required))]
     pub upgrade: Option<Upgrade>,
+    /// The estimated memory of the lock table, in bytes. Nodes older than 0.9.0 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
+    pub table_bytes: Option<u64>,
+    /// The memory budget that the responding node enforces, in bytes. Omitted if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
+    pub table_bytes_max: Option<u64>,
     /// All members, by id.
     pub members: Vec<Member>,
     /// The last known URLs of the members that this node cannot reach. Try them if this node is partitioned.

@@ -109,6 +109,11 @@ async fn the_smallest_budget_applies_while_its_voter_responds() {
     let (_, rejection) = leak(&client).await;
     let first_sentence = rejection.detail().split(". ").next().unwrap();
     assert!(first_sentence.contains("memory") && first_sentence.contains("node 3"), "{first_sentence}");
+    let status = cluster.status(1).await.unwrap().0;
+    assert!(
+        status["table_bytes_max"] == 65_536 && status["table_bytes"].as_u64() >= Some(65_536),
+        "{status}"
+    );
 
     cluster.node(3).kill();
     wait_for_metric(&client, "holdfast_table_bytes_max", f64::from(1 << 30)).await;

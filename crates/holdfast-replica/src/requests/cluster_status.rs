@@ -1,6 +1,7 @@
 //! The members of the cluster, as this node sees them.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -33,6 +34,10 @@ pub struct ClusterStatus {
     pub leader_is_pinned: bool,
     /// This node's term.
     pub term: u64,
+    /// The estimated memory of the lock table.
+    pub table_bytes: u64,
+    /// The smallest memory budget of this node and the responding voters.
+    pub table_bytes_max: Option<u64>,
     /// The cluster version that this node has applied.
     pub version: ClusterVersion,
     /// The version that it will be raised to, if a member supports a newer one.
@@ -164,6 +169,8 @@ impl<R: Runtime> Replica<R> {
             leader_id,
             leader_is_pinned: of_leader.and_then(|report| report.candidacy).is_some_and(|it| it.is_pinned),
             term,
+            table_bytes: inner.effects.table_bytes.load(Ordering::Relaxed),
+            table_bytes_max: inner.memory_budget.usage().map(|usage| usage.budget.bytes),
             version: inner.effects.version.get(),
             upgrade: versions::upgrade(inner.effects.version.get(), &ranges),
             replica_matches: inner.comparison.matches(),

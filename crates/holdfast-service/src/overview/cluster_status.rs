@@ -37,6 +37,8 @@ pub(crate) fn cluster_status(status: ClusterStatus, log: &ClusterLog) -> Cluster
         leader_is_pinned: status.leader_is_pinned,
         leader_priorities,
         term: status.term,
+        table_bytes: Some(status.table_bytes),
+        table_bytes_max: status.table_bytes_max,
         cluster_version: status.version.0,
         upgrade: status.upgrade.map(|upgrade| Upgrade { to: upgrade.to.0, waits_for: upgrade.waits_for }),
         members,

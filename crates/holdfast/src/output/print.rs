@@ -5,6 +5,7 @@ use holdfast_api::latest::{
     LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, RedisStore, RedisWaiter, Released,
     ReleasedLock, ReleasedMany, Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter, Why,
 };
+use holdfast_core::format_bytes;
 use serde_json::{Map, Value};
 
 use super::duration::text;
@@ -362,6 +363,7 @@ pub(crate) fn cluster(cluster: &Cluster) -> String {
         ("cluster", cluster.cluster_id.clone().unwrap_or_else(none)),
         ("leader", leader_id.map_or_else(none, |id| format!("{id}{pin}"))),
         ("term", cluster.term.to_string()),
+        ("lock table", table_memory(cluster).unwrap_or_default()),
         ("version", cluster_version(cluster)),
         ("Redis port", cluster.redis_store.map(redis_store).unwrap_or_default().into()),
         ("answered by", cluster.node_id.to_string()),
@@ -396,6 +398,18 @@ pub(crate) fn cluster(cluster: &Cluster) -> String {
         }
     }
     format!("{head}\n\n{}{}", table(&rows), plain_callers(cluster))
+}
+
+/// The lock table's size and its memory budget, if the node reports them.
+pub(crate) fn table_memory(cluster: &Cluster) -> Option<String> {
+    let bytes = cluster.table_bytes?;
+    let size = format_bytes(bytes);
+    Some(match cluster.table_bytes_max {
+        Some(budget) => {
+            format!("{size} of {} budget ({}%)", format_bytes(budget), bytes * 100 / budget.max(1))
+        }
+        None => format!("{size}, no budget"),
+    })
 }
 
 /// Lists the clients that `tls = "only"` would reject.
@@ -517,6 +531,17 @@ mod tests {
         );
         cluster.upgrade = None;
         assert_eq!(cluster_version(&cluster), "1");
+    }
+
+    #[test]
+    fn the_status_shows_the_table_and_its_budget_if_the_node_reports_them() {
+        let json = r#"{"cluster_id":null,"node_id":1,"leader_id":1,"term":1,"members":[]}"#;
+        let mut status: Cluster = serde_json::from_str(json).unwrap();
+        assert!(!cluster(&status).contains("lock table"));
+        status.table_bytes = Some(3 << 20);
+        assert!(cluster(&status).contains("3.0 MiB, no budget"));
+        status.table_bytes_max = Some(2 << 20);
+        assert!(cluster(&status).contains("3.0 MiB of 2.0 MiB budget (150%)"));
     }
 
     #[test]

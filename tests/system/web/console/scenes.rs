@@ -94,6 +94,7 @@ async fn the_longest_stuck_lock_is_listed_first_however_many_locks_are_healthy()
     page.shows("#list tbody tr", &["bulk/02049"]).await;
     page.go("page=cluster").await;
     page.shows("#members", &["Node 1", "free of", "ms", "no TLS", "none", "no schedule"]).await;
+    page.shows("#members", &["Lock table: ", " memory budget ("]).await;
     page.assert_no_errors().await;
 }
 

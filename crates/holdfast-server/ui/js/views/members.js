@@ -1,4 +1,4 @@
-// The members: their roles, disks, certificates and backups.
+// The members: their roles, disks, certificates and backups, and the size of their lock table.
 
 import { foreign, h, joined, quiet } from '../dom.js';
 import { state } from '../state.js';
@@ -6,6 +6,7 @@ import { bytes, number, span } from '../text.js';
 import { meter, table } from './controls.js';
 
 const TITLES = ['Node', 'Lag', 'Disk', 'Fsync', 'Certificates', 'Last backup'];
+const TABLE_WARNING_PERCENT = 80;
 
 function identity(member) {
   const role = { leader: 'leader', follower: 'follower', learner: 'learner (non-voting)' }[member.role];
@@ -51,6 +52,19 @@ function vitals(report) {
   ];
 }
 
+/** Nodes older than 0.9.0 report neither the size nor the budget. */
+function tableMemory({ table_bytes: size, table_bytes_max: budget }) {
+  if (size === undefined) return false;
+  if (!budget) return h('p.more', `Lock table: ${bytes(size)}, no memory budget`);
+  const percent = Math.floor((size * 100) / budget);
+  const isHigh = percent >= TABLE_WARNING_PERCENT;
+  return h(
+    'p.more',
+    h(isHigh ? 'b.warn' : 'span', `Lock table: ${bytes(size)} of ${bytes(budget)} memory budget (${percent}%)`),
+    meter(Math.min(1, size / budget), isHigh ? 'warn' : ''),
+  );
+}
+
 export function membersView() {
   if (!state.cluster) return quiet('Loading…');
   const { members, term, cluster_version: version, upgrade } = state.cluster;
@@ -67,6 +81,7 @@ export function membersView() {
   const rows = members.map((member) => ({ id: member.id, cells: cells(member) }));
   return [
     table(columns, rows, ({ id }) => id),
+    tableMemory(state.cluster),
     h(
       'p.more',
       joined([

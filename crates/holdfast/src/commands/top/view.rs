@@ -11,7 +11,7 @@ use ratatui_core::text::Span;
 
 use self::columns::{NameAndOwner, widest};
 use super::model::{FsyncTime, Model, Order, Rate};
-use crate::output::{contention, duration};
+use crate::output::{contention, duration, print};
 
 /// A screen of this height has room for empty lines and for all members.
 const HIGH: u16 = 30;
@@ -178,6 +178,9 @@ impl Page<'_> {
         self.text(&counts, Style::new());
         let (grants, endings) = (per_second(totals.grants), per_second(totals.endings));
         self.text(&format!("grants/s {grants}  endings/s {endings}{causes}"), Style::new());
+        if let Some(memory) = print::table_memory(cluster) {
+            self.text(&format!("lock table {memory}"), Style::new());
+        }
         self.redis(model);
         self.attention(model);
         self.y += self.gap;

@@ -170,6 +170,17 @@ fn two_pods_of_one_deployment_can_be_told_apart() {
 }
 
 #[test]
+fn the_header_shows_how_much_of_the_memory_budget_is_used() {
+    let cluster = Cluster {
+        table_bytes: Some(79 << 20),
+        table_bytes_max: Some(100 << 20),
+        ..cluster(Some(1), "ok", &[])
+    };
+    let screen = frame(&model(&cluster, &["other"], &overview(&[])), 80, 24);
+    assert!(screen.contains("lock table 79.0 MiB of 100.0 MiB budget (79%)"), "{screen}");
+}
+
+#[test]
 fn an_empty_cluster_says_that_nothing_is_held() {
     let model = model(&cluster(Some(1), "ok", &[]), &["other"], &overview(&[]));
     assert_looks_like(&model, 80, 24, "empty");
