@@ -89,12 +89,13 @@ tests:
         exp_samples: [{labels: '{alertname="HoldfastMemoryNearlyOut"}', value: 1}]
   - interval: 1m # HoldfastTableFull
     input_series:
-      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="table_full"}', values: '0x10 1x10'}
+      - {series: 'holdfast_warning{job="holdfast",instance="n1",about="table_full"}', values: '0x10 1 0 0 1 0x10'}
     promql_expr_test:
       - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 10m, exp_samples: []}
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 12m
         exp_samples: [{labels: '{alertname="HoldfastTableFull"}', value: 1}]
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 20m, exp_samples: []}
   - interval: 1m # HoldfastTableNearlyFull
     input_series:
       - {series: 'holdfast_table_bytes{job="holdfast",instance="n1"}', values: '79x10 80x10'}

@@ -59,7 +59,7 @@ groups:
           description: "More than 80% of the cgroup's memory limit is in use. At the limit, the operating system kills the process. Raise the limit, or find the clients with the most locks or connections."
           runbook: docs/operate/alerts.md#holdfastmemorynearlyout
       - alert: HoldfastTableFull
-        expr: max by (job) (holdfast_warning{about="table_full"}) == 1
+        expr: max by (job) (max_over_time(holdfast_warning{about="table_full"}[5m])) == 1
         labels: {severity: critical}
         annotations:
           summary: "The lock table of {{ $labels.job }} has reached its memory budget"
