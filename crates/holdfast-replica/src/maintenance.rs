@@ -7,4 +7,5 @@ pub(crate) mod faulty_leader;
 pub(crate) mod leader_probe;
 pub(crate) mod memory_budget;
 pub(crate) mod missing_files;
+mod shrink_snapshot;
 pub(crate) mod tombstones;

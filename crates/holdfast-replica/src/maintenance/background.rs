@@ -1,7 +1,6 @@
 //! Periodic work: snapshots, log purges, disk checks and the log's high-water mark.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use openraft::rt::WatchReceiver;
 
@@ -34,14 +33,13 @@ pub(crate) struct Housekeeper<R: Runtime> {
 }
 
 impl<R: Runtime> Housekeeper<R> {
-    /// Takes a snapshot when the log outgrows the last one or the table shrinks, purges the log, and runs the health checks.
+    /// Takes a snapshot when the log outgrows the last one, purges the log, and runs the health checks.
     pub(crate) async fn run(self: Arc<Self>, closing: Closing) {
         let mut disk_health = HealthTracker::default();
         let (node, consensus, storage) = (self.node.clone(), self.consensus.clone(), self.storage.clone());
         let mut missing_files = MissingFiles { node, consensus, storage, logged: None };
         let mut skipped = self.consensus.machine.skip_entries.iter().map(|entry| entry.index).max();
         let mut is_short = false;
-        let mut shrunk_at = 0;
         while pause::<R>(&closing, self.housekeeping.every).await {
             if let Some(index) = skipped
                 && self.purge_skipped(index).await
@@ -54,9 +52,8 @@ impl<R: Runtime> Housekeeper<R> {
             missing_files.check().await;
             self.transfer.if_unhealthy(&self.storage.log_disk_stats, &mut disk_health).await;
             let (index, bytes) = self.consensus.snapshots.newest();
-            shrunk_at = self.reset_peak_if_shrunk().unwrap_or(shrunk_at);
             let log_bytes_max = bytes.max(self.housekeeping.snapshot_log_bytes_min);
-            if index < shrunk_at || self.storage.log.bytes_since(index) > log_bytes_max {
+            if self.storage.log.bytes_since(index) > log_bytes_max {
                 let _ = self.consensus.raft.trigger().snapshot().await;
             }
             if let Some(upto) = self.storage.log.removable_upto(index, self.housekeeping.log_kept_bytes) {
@@ -67,20 +64,6 @@ impl<R: Runtime> Housekeeper<R> {
             self.members.finish_change().await;
             self.update_node_store().await;
         }
-    }
-
-    /// Returns the applied index if the table has shrunk to less than half of its peak.
-    ///
-    /// Without a snapshot from that index, each restart would need the memory of the peak again. On a quiet cluster, the log
-    /// could take months to outgrow a large snapshot.
-    fn reset_peak_if_shrunk(&self) -> Option<u64> {
-        let bytes = self.effects.table_bytes.load(Ordering::Relaxed);
-        let freed = self.effects.table_bytes_peak.load(Ordering::Relaxed).saturating_sub(bytes);
-        if freed <= bytes.max(self.housekeeping.snapshot_log_bytes_min) {
-            return None;
-        }
-        self.effects.table_bytes_peak.store(bytes, Ordering::Relaxed);
-        Some(self.effects.progress.get().position.index)
     }
 
     /// Records the log's high-water mark and the newest snapshot in the node store.

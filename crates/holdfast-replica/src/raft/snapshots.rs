@@ -1,7 +1,7 @@
 //! Builds, stores and loads snapshots for openraft.
 //!
 //! A snapshot holds the lock table and the membership at one log index, so that the log up to that index can be purged.
-//! `maintenance::background` requests one when the log has outgrown the previous snapshot, or the table has shrunk by
+//! The `maintenance` layer requests one when the log has outgrown the previous snapshot, or the table has shrunk by
 //! half. The table uses persistent data structures, so the builder takes a cheap copy and writes it in chunks while new
 //! entries are being applied.
 //!

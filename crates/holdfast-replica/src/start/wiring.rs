@@ -377,6 +377,7 @@ fn start_tasks<R: Runtime>(
     let task = history_recorder::run(consensus.machine.clone(), storage.clone(), node.wall_clock);
     tasks.start_finite("history", task);
     tasks.start_graceful("housekeeping", components.housekeeper.clone().run(tasks.closing()));
+    tasks.start("snapshot after shrinking", components.housekeeper.clone().snapshot_after_shrinking());
     tasks.start("digests", components.comparison.clone().hash_states());
     tasks.start("comparison", components.comparison.clone().poll_peers());
     tasks.start("preferred leader", components.transfer.clone().follow_priorities());

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use holdfast_core::{AttemptKey, ClusterVersion, TOMBSTONE_TTL_MS, Ttl, VersionRange, command};
 use holdfast_replica::requests::{Attempt, CallFailure, RequestError};
+use holdfast_replica::runtime::env::Disk;
 
 use crate::in_memory::{Node, advance, cluster_with_budget};
 use crate::locks::{attempt, grant};
@@ -90,5 +91,29 @@ async fn an_idle_node_replaces_the_snapshot_of_a_table_that_has_shrunk() {
     advance(TOMBSTONE_TTL_MS + 10_000).await;
     for node in &nodes {
         assert!(node.replica.status().snapshot_index > full.applied_index);
+    }
+}
+
+fn leave_free(node: &Node, bytes: u64) {
+    node.disk.set_capacity(Some(u64::MAX));
+    let used = u64::MAX - node.disk.free_bytes().unwrap();
+    node.disk.set_capacity(Some(used + bytes));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_snapshot_after_a_shrink_waits_until_it_fits_beside_the_disk_reserve() {
+    let nodes = cluster_with_budget(1 << 30, VersionRange::SUPPORTED).await;
+    let leaked = |number| Attempt { ttl: Ttl::from_ms(5_000).unwrap(), ..numbered(number) };
+    join_all((0..2_000).map(|number| grant(&nodes[0].replica, leaked(number)))).await;
+    advance(2_000).await;
+    let full = nodes[1].replica.status();
+    leave_free(&nodes[1], full.free_bytes_min - 1);
+    advance(TOMBSTONE_TTL_MS + 10_000).await;
+
+    let needed = full.free_bytes_min + nodes[0].replica.status().snapshot_bytes;
+    for (free, is_taken) in [(needed - 5_000, false), (needed + 5_000, true)] {
+        leave_free(&nodes[1], free);
+        advance(2_000).await;
+        assert_eq!(nodes[1].replica.status().snapshot_index > full.snapshot_index, is_taken);
     }
 }
