@@ -20,7 +20,7 @@ pub use self::recent::RecentEvents;
 use crate::storage::node_store::NodeStore;
 
 /// The maximum total size of all blocks.
-const BYTES_MAX: usize = 32 << 20;
+pub(crate) const BYTES_MAX: usize = 32 << 20;
 /// Retention, by this node's wall clock.
 const AGE_MAX_MS: u64 = 30 * 24 * 3_600_000;
 

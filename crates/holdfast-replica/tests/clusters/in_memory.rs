@@ -41,6 +41,7 @@ pub(crate) struct Port {
 pub(crate) struct Node {
     pub(crate) replica: NodeReplica,
     pub(crate) disk: Arc<MemoryDisk>,
+    pub(crate) store: Arc<MemoryNodeStore>,
     pub(crate) port: Arc<Port>,
     /// How long a write to the log takes. It cannot go back to zero.
     pub(crate) fsync: watch::Sender<Duration>,
@@ -94,7 +95,7 @@ pub(crate) async fn adjusted_cluster(
         let (strict, store) =
             (Arc::new(StrictDisk::new(disk.clone(), fsync.subscribe())), Arc::new(MemoryNodeStore::new()));
         MAY_BLOCK.set(true); // A real node opens its data directory on a blocking thread.
-        let directory = DataDir::open_with::<TokioRuntime>(strict, store, id, versions, limits).await;
+        let directory = DataDir::open_with::<TokioRuntime>(strict, store.clone(), id, versions, limits).await;
         MAY_BLOCK.set(false);
         let mut parts = ReplicaParts {
             directory: directory.unwrap(),
@@ -125,7 +126,7 @@ pub(crate) async fn adjusted_cluster(
         adjust(&mut parts);
         let replica = NodeReplica::start(parts).await.unwrap();
         port.service.get_or_init(|| replica.service());
-        nodes.push(Node { replica, disk, port: port.clone(), fsync });
+        nodes.push(Node { replica, disk, store, port: port.clone(), fsync });
     }
     advance(5_000).await;
     nodes.sort_by_key(|node| !node.replica.status().is_leader);

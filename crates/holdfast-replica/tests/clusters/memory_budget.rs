@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use holdfast_core::{AttemptKey, ClusterVersion, TOMBSTONE_TTL_MS, Ttl, VersionRange, command};
 use holdfast_replica::requests::{Attempt, CallFailure, RequestError};
 use holdfast_replica::runtime::env::Disk;
+use holdfast_replica::storage::node_store::NodeStore;
 
 use crate::in_memory::{Node, advance, cluster_with_budget};
 use crate::locks::{attempt, grant};
@@ -116,4 +117,19 @@ async fn the_snapshot_after_a_shrink_waits_until_it_fits_beside_the_disk_reserve
         advance(2_000).await;
         assert_eq!(nodes[1].replica.status().snapshot_index > full.snapshot_index, is_taken);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_history_of_freed_locks_is_not_written_until_the_disk_has_room() {
+    let nodes = cluster_with_budget(1 << 30, VersionRange::SUPPORTED).await;
+    leave_free(&nodes[1], 20 << 20);
+    advance(2_000).await;
+    let before = nodes[1].store.history_blocks();
+    leave_tombstones(&nodes[0], 10).await;
+    assert_ne!(nodes[0].store.history_blocks(), before);
+    assert_eq!(nodes[1].store.history_blocks(), before);
+
+    leave_free(&nodes[1], 64 << 20);
+    advance(2_000).await;
+    assert_eq!(nodes[1].store.history_blocks(), nodes[0].store.history_blocks());
 }
