@@ -95,18 +95,16 @@ async fn leaked_locks_are_found_and_freed_as_the_page_shows() {
     let Some(_) = require_program("jq") else { return };
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
-    terminal.replace("--limit 1000", "--limit 2");
-    let leak = "for n in 1 2 3; do holdfast acquire mail/$n --ttl 1h --owner web-1:$n; done
-        for n in 1 2 3 4; do holdfast acquire order-$n --ttl 1h --owner pod-$n; done
-        for owner in web-10 web-1:1 web-1; do holdfast session open --ttl 1h --owner $owner; done
-        holdfast acquire db --ttl 1h --owner web-10";
+    let leak = "for n in 1 2 3; do holdfast acquire mail/$n --ttl 1h --owner pod-$n:7; done
+        for owner in web-10 pod-1:1 pod-4; do holdfast session open --ttl 1h --owner $owner; done
+        holdfast acquire mail/kept --ttl 1h --owner web-10
+        holdfast acquire db --ttl 1h --owner pod-1:8";
     terminal.run(leak, "").unwrap();
 
     let block = |containing| block_of("docs/operate/memory.md", "sh", containing);
-    terminal.run(&format!("{} | grep ' 3 holds web-1$'", block("all_pages")), "").unwrap();
-    terminal.run(&format!("{} | grep -cE ' 4 (name order|owner pod)$'", block("grep -o")), "2\n").unwrap();
-    terminal.run(&format!("{}\n{}", block("force-end"), block("startswith")), "").unwrap();
-    terminal.run("holdfast list --json | jq -e '[.locks[].name] == [\"db\"]'", "").unwrap();
+    terminal.run("holdfast usage | grep -cE '^(2 +0 +1 +pod-1|4 +0 +2 +pod|4 +0 +mail/)$'", "3\n").unwrap();
+    terminal.run(&format!("{}\n{}", block("force-release-all"), block("force-end")), "").unwrap();
+    terminal.run("holdfast list --json | jq -e '[.locks[].name] == [\"db\", \"mail/kept\"]'", "").unwrap();
     terminal.run("holdfast session list --json | jq -e '[.sessions[].owner] == [\"web-10\"]'", "").unwrap();
 }
 

@@ -10,7 +10,9 @@ use clap::{ArgMatches, CommandFactory, Parser, Subcommand};
 
 pub(crate) use self::parse::parse;
 use crate::commands::admin::{access, backup, certs, cluster, prefixes, redis, whoami};
-use crate::commands::locks::{election, force, hold, inspect, list, many, owners, runs, session, watch};
+use crate::commands::locks::{
+    election, force, hold, inspect, list, many, owners, runs, session, usage, watch,
+};
 use crate::commands::node::{dev, healthcheck, recover, restore, serve};
 use crate::commands::tools::{bench, chaos, check, config_reference, generated};
 use crate::commands::{run, top};
@@ -92,6 +94,9 @@ pub(crate) enum Command {
     /// Remove all waiters of an owner from a queue
     #[command(after_help = STATUSES_HELP)]
     ForceLeave(force::ForceLeaveArgs),
+    /// Count holds, waits and sessions by owner and prefix, to find a leak
+    #[command(after_help = STATUSES_HELP)]
+    Usage(usage::UsageArgs),
     /// List the completed runs of --once jobs, and count them by prefix and owner
     #[command(after_help = STATUSES_HELP)]
     Runs(runs::RunsArgs),
@@ -184,6 +189,7 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::ForceRelease(args) => force::force_release(args).map(done),
         Command::ForceReleaseAll(args) => owners::force_release_all(&args).map(done),
         Command::ForceLeave(args) => force::force_leave(args).map(done),
+        Command::Usage(args) => usage::run(&args).map(done),
         Command::Runs(args) => runs::list(&args).map(done),
         Command::ClearRun(args) => runs::clear(&args).map(done),
         Command::History(args) => inspect::history(args).map(done),

@@ -5,6 +5,7 @@ pub(crate) mod duration;
 pub(crate) mod exit;
 pub(crate) mod outage;
 pub(crate) mod print;
+pub(crate) mod progress;
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};

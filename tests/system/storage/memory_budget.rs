@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::time::Duration;
 
+use futures_util::{StreamExt, stream};
 use holdfast_tests::{Attempt, Client, Cluster, PATIENCE, Response, Setup, eventually, holdfast, new_token};
 use serde_json::{Value, json};
 
@@ -180,4 +181,32 @@ async fn a_budget_that_cannot_fit_is_logged_and_does_not_affect_the_health() {
     assert!(cluster.node(1).log().contains("budget is 100.0 TiB, set by table_max_memory"));
     let status = cluster.status(1).await.unwrap().0;
     assert!(!status.to_string().contains("budget"), "{status}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn usage_counts_every_page_and_lists_all_owners_largest_first() {
+    let cluster = Cluster::start(1).await;
+    let client = &cluster.client(1);
+    for pod in 1..=50 {
+        let locks: Vec<_> = (0..pod).map(|number| json!({"name": format!("mail/{pod}/{number}")})).collect();
+        let request =
+            json!({"locks": locks, "token": new_token(), "owner": format!("pod-{pod}:7"), "ttl_ms": HOUR_MS});
+        post(client, "/v1/acquire", &request).await.ok();
+    }
+    let open_session = |_| async move {
+        post(client, "/v1/sessions", &json!({"token": new_token(), "owner": "web", "ttl_ms": HOUR_MS}))
+            .await
+            .ok();
+    };
+    stream::iter(0..1_001).for_each_concurrent(32, open_session).await;
+
+    let output =
+        Command::new(holdfast()).args(["usage", "--json", "--endpoints", client.url()]).output().unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "", "progress is shown only on a terminal");
+    let usage: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(usage["total"], json!({"holds": 1_275, "waits": 0, "sessions": 1_001}));
+    assert_eq!(usage["prefixes"], json!([{"prefix": "mail/", "holds": 1_275, "waits": 0}]));
+    assert_eq!(usage["owner_words"][0], json!({"word": "pod", "holds": 1_275, "waits": 0, "sessions": 0}));
+    assert_eq!([0, 1, 50].map(|at| usage["owners"][at]["owner"].clone()), ["web", "pod-50", "pod-1"]);
+    assert_eq!(usage["owners"][0]["session_ids"].as_array().unwrap().len(), 1_001);
 }

@@ -11,7 +11,10 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Hold locks",
         &["acquire", "renew", "release", "acquire-many", "renew-many", "release-many", "session", "election"],
     ),
-    ("Inspect locks", &["list", "get", "why", "history", "runs", "watch", "top", "attempt", "check-fence"]),
+    (
+        "Inspect locks",
+        &["list", "get", "why", "history", "usage", "runs", "watch", "top", "attempt", "check-fence"],
+    ),
     (
         "Manage other clients' locks",
         &["force-release", "force-release-all", "force-leave", "clear-run", "limit"],
@@ -49,6 +52,8 @@ const EXAMPLES: &[&str] = &[
     "force-release-all web-1 --reason dead --dry-run",
     "session force-end 17 --reason dead",
     "force-leave db --owner web-1:4242 --reason retired",
+    "usage mail/",
+    "usage --owner web-1",
     "runs jobs/",
     "clear-run nightly --reason rerun",
     "clear-run --prefix emails/ --dry-run",

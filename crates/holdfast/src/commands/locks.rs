@@ -2,6 +2,7 @@
 
 pub(crate) mod election;
 pub(crate) mod force;
+mod groups;
 pub(crate) mod hold;
 pub(crate) mod inspect;
 pub(crate) mod list;
@@ -10,4 +11,5 @@ pub(crate) mod options;
 pub(crate) mod owners;
 pub(crate) mod runs;
 pub(crate) mod session;
+pub(crate) mod usage;
 pub(crate) mod watch;
