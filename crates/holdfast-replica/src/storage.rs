@@ -1,5 +1,6 @@
 //! The data directory: disk, log, snapshot files, identity, node store, history and backup files.
 
+pub(crate) mod advice;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod backup;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]

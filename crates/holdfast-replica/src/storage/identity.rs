@@ -19,8 +19,8 @@ use std::io;
 use holdfast_core::ClusterVersion;
 
 use crate::runtime::env::{Disk, NodeId};
+use crate::storage::advice::WHAT_TO_DO;
 use crate::storage::disk::replace_file;
-use crate::storage::log::WHAT_TO_DO;
 
 /// The permanent, random id of a data directory.
 pub type StorageId = u128;

@@ -45,7 +45,6 @@ use self::body::Record;
 use self::core::{Core, Staged};
 pub(crate) use self::entry::LogFile;
 pub use self::entry::{LogLimits, LogPoint, LogRecord};
-pub(crate) use self::error::WHAT_TO_DO;
 use self::error::invalid;
 pub use self::error::{LogError, OpenReport, TrimmedTail};
 use self::open::Found;

@@ -2,9 +2,7 @@
 
 use std::io;
 
-/// The advice for an unusable data directory. A sole voter's directory is the only copy of the data.
-pub(crate) const WHAT_TO_DO: &str = "Remove the node from the cluster, then rejoin it with an empty data directory and a new id. If it is \
-     the only voter, keep the data directory, and restore a backup into another one";
+use crate::storage::advice::WHAT_TO_DO;
 
 /// Why a log cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -6,11 +6,11 @@ use bytes::Bytes;
 
 use super::body::Record;
 use super::entry::LogRecord;
-use super::error::WHAT_TO_DO;
 use super::index::Location;
 use super::record::Framer;
 use super::segment;
 use crate::runtime::env::Disk;
+use crate::storage::advice::WHAT_TO_DO;
 use crate::storage::disk::read_exact_at;
 
 /// Entries that are at most this many bytes apart are fetched in one read.
