@@ -169,24 +169,12 @@ impl NodeReport {
         self.disk_health.is_none_or(|disk| !disk.is_stuck)
     }
 
+    /// Encodes the fields of the first release, followed by all later ones. A node ignores what it does not know.
     pub(crate) fn encode(&self) -> Bytes {
+        // Only a report from the first release has no `disk_health`, and it has no later field either.
         let Some(disk_health) = &self.disk_health else { return encode(self) };
-        let lists = match (self.stalled.is_empty(), self.plain_callers.is_empty()) {
-            _ if self.vitals.is_some() || self.candidacy.is_some() || self.max_cluster_version.is_some() => {
-                encode(&(
-                    &self.stalled,
-                    &self.plain_callers,
-                    &self.vitals,
-                    self.candidacy,
-                    self.max_cluster_version,
-                    self.table,
-                ))
-            }
-            (true, true) => Bytes::new(),
-            (false, true) => encode(&self.stalled),
-            (_, false) => encode(&(&self.stalled, &self.plain_callers)),
-        };
-        [encode(self), encode(disk_health), lists].concat().into()
+        let Self { stalled, plain_callers, vitals, candidacy, max_cluster_version, table, .. } = self;
+        encode(&(self, disk_health, stalled, plain_callers, vitals, candidacy, max_cluster_version, table))
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
@@ -333,39 +321,81 @@ mod tests {
         assert_eq!(encode(&digests), [1, 9, 2, 5, 70, 6, 80][..]);
     }
 
-    #[test]
-    fn a_report_is_compatible_with_versions_without_fitness() {
-        let old = NodeReport {
-            client_url: "http://n1".into(),
-            version: "0.1.0".into(),
+    /// Give a new field a value other than its default here, so that the round trip fails until the field is sent.
+    fn full_report() -> NodeReport {
+        NodeReport {
+            client_url: "u".into(),
+            version: "v".into(),
             applied_index: 7,
             leads: true,
-            is_draining: false,
+            is_draining: true,
             storage: StorageId(9),
             heard_ms: vec![(2, Some(3))],
             supported_versions: VersionRange::SUPPORTED,
-            disk_health: None,
-            stalled: Vec::new(),
-            plain_callers: Vec::new(),
-            vitals: None,
-            candidacy: None,
-            max_cluster_version: None,
-            table: None,
+            disk_health: Some(DiskHealth { is_stuck: true, sync_us: 20 }),
+            stalled: vec![Stalled { node: 3, lacks: 70, for_ms: 12 }],
+            plain_callers: vec![PlainCaller {
+                address: [10, 0, 0, 1].into(),
+                caller: Some("c".into()),
+                last_seen_ms: 5,
+            }],
+            vitals: Some(Vitals {
+                free_bytes: 7,
+                total_bytes: 8,
+                certificates_expire_in_ms: Some(9),
+                last_backup_ms_ago: Some(10),
+                backup_every_ms: Some(11),
+                warnings: vec![("a".into(), "b".into())],
+            }),
+            candidacy: Some(Candidacy { priority: -1, boot: 2, declines: true, is_pinned: true }),
+            max_cluster_version: Some(ClusterVersion(6)),
+            table: Some(TableSize { bytes: 5, bytes_max: Some(30) }),
+        }
+    }
+
+    #[test]
+    fn every_field_of_a_report_survives_a_round_trip() {
+        let full = full_report();
+        let text = format!("{full:#?}");
+        for default in [": None,", ": [],", ": {},", ": false,", ": 0,", ": \"\","] {
+            assert!(!text.contains(default), "a field with its default value would not be tested: {text}");
+        }
+        assert_eq!(NodeReport::decode(&full.encode()), Some(full));
+    }
+
+    #[test]
+    fn the_last_field_of_a_report_is_sent_without_the_optional_ones_before_it() {
+        let full = full_report();
+        let report = NodeReport {
+            disk_health: full.disk_health,
+            table: full.table,
+            ..decode(&encode(&full)).unwrap()
         };
-        let disk_health = Some(DiskHealth { is_stuck: true, sync_us: 200_000 });
-        let stalled = vec![Stalled { node: 3, lacks: 70, for_ms: 12_000 }];
-        let plain_callers =
-            vec![PlainCaller { address: [10, 0, 0, 1].into(), caller: None, last_seen_ms: 5 }];
-        let vitals = Some(Vitals { free_bytes: 7, ..Vitals::default() });
-        let candidacy = Some(Candidacy { priority: -1, boot: 2, declines: false, is_pinned: true });
-        let table = Some(TableSize { bytes: 5, bytes_max: Some(1 << 30) });
-        let new = NodeReport { disk_health, stalled, plain_callers, vitals, candidacy, table, ..old.clone() };
-        assert_eq!(NodeReport::decode(&encode(&old)), Some(old.clone()));
-        assert_eq!(decode::<NodeReport>(&new.encode()), Some(old));
-        let capped = NodeReport { max_cluster_version: Some(ClusterVersion(6)), ..new.clone() };
-        let bytes = capped.encode();
-        assert_eq!(NodeReport::decode(&bytes), Some(capped));
-        assert_eq!(NodeReport::decode(&new.encode()), Some(new));
+        assert_eq!(NodeReport::decode(&report.encode()), Some(report));
+    }
+
+    #[test]
+    fn the_later_fields_of_a_report_keep_their_bytes() {
+        let full = full_report();
+        let fields: [&[u8]; _] = [
+            &encode(&full),
+            &[1, 20],
+            &[1, 3, 70, 12],
+            &[1, 0, 10, 0, 0, 1, 1, 1, b'c', 5],
+            &[1, 7, 8, 1, 9, 1, 10, 1, 11, 1, 1, b'a', 1, b'b'],
+            &[1, 1, 2, 1, 1],
+            &[1, 6],
+            &[1, 5, 1, 30],
+        ];
+        assert_eq!(full.encode(), fields.concat());
+    }
+
+    #[test]
+    fn a_report_is_compatible_with_versions_without_fitness() {
+        let new = full_report();
+        let old: NodeReport = decode(&new.encode()).unwrap();
+        assert_eq!((encode(&old), old.disk_health), (encode(&new), None));
+        assert_eq!(NodeReport::decode(&encode(&old)), Some(old));
         assert_eq!(NodeReport::decode(&[0xff]), None);
     }
 }
