@@ -4,8 +4,8 @@
 
 use holdfast_access::ApiKey;
 use holdfast_api::latest::{AcquireRequest, Acquisition, ErrorCode, Grant, Session, Validate};
-use holdfast_core::{Fence, Intervention, LockName, Owner, Reason, Run, Ttl, VersionRange};
-use holdfast_service::node::{NodeOptions, StartMode};
+use holdfast_core::{Fence, Intervention, LockName, Owner, Reason, Run, Ttl};
+use holdfast_service::node::NodeOptions;
 use holdfast_service::{
     AcquireResult, AuditConfig, AuditLog, Authorization, Client, Consistency, Operation, Protocol,
     RequestContext, Scope, Service, ServiceResult,
@@ -37,26 +37,7 @@ impl Node {
             (TempDir::new().unwrap(), std::net::TcpListener::bind("127.0.0.1:0").unwrap());
         let audit =
             AuditLog::open(1, &AuditConfig { level: None, file: Some(directory.path().join("audit")) });
-        let options = NodeOptions {
-            node_id: 1,
-            data_dir: directory.path().join("data"),
-            peer_addr: peer_listener.local_addr().unwrap().to_string(),
-            peer_listener,
-            client_url: "http://node.example".into(),
-            initial_cluster: Vec::new(),
-            mode: StartMode::Form,
-            promotion: Default::default(),
-            announced: None,
-            timing: Default::default(),
-            version: "test".into(),
-            supported_versions: VersionRange::SUPPORTED,
-            metric_prefixes: Default::default(),
-            tls: None,
-            skip_entries: Vec::new(),
-            table_bytes_max: None,
-            leader_priority: 0,
-            max_cluster_version: None,
-        };
+        let options = NodeOptions::for_tests(1, directory.path().join("data"), peer_listener);
         let node = Self { service: Service::open(options, audit.unwrap()).await.unwrap(), directory };
         node.service.ready().await;
         node.apply(0, callers).await;

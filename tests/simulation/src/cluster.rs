@@ -7,10 +7,10 @@ use std::time::Duration;
 use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::network::Peering;
 use holdfast_replica::requests::CheckKind;
+use holdfast_replica::runtime::Housekeeping;
 use holdfast_replica::runtime::env::NodeId;
-use holdfast_replica::runtime::{Housekeeping, Timing};
 use holdfast_replica::start::{DataDir, KnownPeers, ReplicaParts};
-use holdfast_replica::storage::disk::{DiskStats, MemoryDisk};
+use holdfast_replica::storage::disk::MemoryDisk;
 use holdfast_replica::storage::log::LogLimits;
 use holdfast_replica::storage::node_store::MemoryNodeStore;
 
@@ -205,19 +205,11 @@ impl World {
             let identity = Arc::new(directory.peer_identity("simulated"));
             let known_peers = KnownPeers::<SimRuntime>::new(&directory);
             let peering = Peering::new(identity.clone(), Arc::new(known_peers.clone()));
+            let transport = Arc::new(SimTransport { node, network: network.clone() });
             let parts = ReplicaParts {
-                metric_prefixes: Arc::default(),
-                skip_entries: Vec::new(),
-                directory,
-                transport: Arc::new(SimTransport { node, network: network.clone() }),
                 lost_peers: network.lost_peers(node),
                 initial_cluster,
-                log_disk_stats: Arc::new(DiskStats::default()),
-                peer_stats: Arc::default(),
-                timing: Timing::default(),
-                table_bytes_max: None,
                 leader_priority,
-                max_cluster_version: None,
                 housekeeping: Housekeeping {
                     every: Duration::from_millis(tuning.housekeeping_ms),
                     snapshot_log_bytes_min: tuning.snapshot_log_bytes,
@@ -225,9 +217,9 @@ impl World {
                     compare_every: Duration::from_secs(3),
                 },
                 on_applied: Some(on_applied),
-                client_url: format!("http://node-{node}"),
                 version: "simulated".into(),
                 wall_clock: wall_clocks::shown_ms,
+                ..ReplicaParts::for_tests(directory, transport)
             };
             match SimReplica::start(parts).await {
                 Ok(replica) => {

@@ -3,12 +3,9 @@
 use std::panic::AssertUnwindSafe;
 
 use futures_util::FutureExt;
-use holdfast_core::{
-    AttemptKey, AttemptRef, Item, LockList, LockName, Owner, Share, Ttl, VersionRange, Wait, command,
-};
-use holdfast_replica::leader::Promotion;
+use holdfast_core::{AttemptKey, AttemptRef, Item, LockList, LockName, Owner, Share, Ttl, Wait, command};
 use holdfast_replica::requests::{self, Consistency, ManyAttempt};
-use holdfast_replica::start::{self, NodeOptions, NodeReplica, StartMode};
+use holdfast_replica::start::{self, NodeOptions, NodeReplica};
 use holdfast_tests::{Attempt, Cluster, Node, PATIENCE, Setup, eventually};
 use tokio::runtime::Runtime;
 
@@ -17,29 +14,15 @@ const LONG_MS: u64 = 600_000;
 /// Runs a node inside the test, which can propose what the HTTP API never would.
 async fn replica_of(cluster: &Cluster, id: u64) -> NodeReplica {
     let node = cluster.node(id);
+    let peer_listener = std::net::TcpListener::bind(node.addresses().peer).unwrap();
     let options = NodeOptions {
-        node_id: id,
-        data_dir: node.data_dir().to_owned(),
-        peer_listener: std::net::TcpListener::bind(node.addresses().peer).unwrap(),
-        peer_addr: node.addresses().peer.to_string(),
         client_url: node.client().url().to_owned(),
         initial_cluster: cluster
             .nodes()
             .iter()
             .map(|node| (node.id(), node.addresses().peer.to_string()))
             .collect(),
-        mode: StartMode::Form,
-        promotion: Promotion::WhenCaughtUp,
-        announced: None,
-        timing: Default::default(),
-        version: "test".into(),
-        supported_versions: VersionRange::SUPPORTED,
-        metric_prefixes: Default::default(),
-        tls: None,
-        skip_entries: Vec::new(),
-        table_bytes_max: None,
-        leader_priority: 0,
-        max_cluster_version: None,
+        ..NodeOptions::for_tests(id, node.data_dir().to_owned(), peer_listener)
     };
     start::open(options).await.unwrap()
 }

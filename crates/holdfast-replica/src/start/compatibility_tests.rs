@@ -22,7 +22,6 @@ use openraft::{EntryPayload, Membership};
 use openraft_rt_tokio::TokioRuntime;
 use test_support::{PATIENCE, eventually};
 
-use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::network::frame::{self, Frame, FrameRole};
 use crate::network::handshake::{HandshakeRequest, HandshakeResponse};
 use crate::network::messages::{
@@ -38,10 +37,9 @@ use crate::raft::wire::{AppendCall, AppendReply, Wire};
 use crate::requests::calls::Consistency;
 use crate::requests::replica::Replica;
 use crate::runtime::env::{CallError, CallKind, Disk, DiskLane, DiskOp, PeerAddress, PeerLane, Transport};
-use crate::runtime::settings::{Housekeeping, Timing};
 use crate::start::open::DataDir;
 use crate::start::wiring::ReplicaParts;
-use crate::storage::disk::{DiskStats, MemoryDisk, run};
+use crate::storage::disk::{MemoryDisk, run};
 use crate::storage::identity::Identity;
 use crate::storage::log::{Log, LogLimits, LogPoint};
 use crate::storage::node_store::MemoryNodeStore;
@@ -220,25 +218,7 @@ impl Transport for NoPeers {
 
 /// Starts the only member of its cluster.
 pub(crate) async fn start(disk: &Arc<MemoryDisk>, supported_versions: VersionRange) -> Replica<R> {
-    let parts = ReplicaParts {
-        directory: open(disk, supported_versions).await.unwrap(),
-        skip_entries: Vec::new(),
-        table_bytes_max: None,
-        leader_priority: 0,
-        max_cluster_version: None,
-        transport: Arc::new(NoPeers),
-        lost_peers: tokio::sync::broadcast::channel(1).1,
-        initial_cluster: BTreeMap::new(),
-        log_disk_stats: Arc::new(DiskStats::default()),
-        peer_stats: Arc::default(),
-        timing: Timing::default(),
-        housekeeping: Housekeeping::default(),
-        on_applied: None,
-        client_url: "http://node-1".into(),
-        version: "test".into(),
-        metric_prefixes: Arc::new(MetricPrefixes::default()),
-        wall_clock: || 0,
-    };
+    let parts = ReplicaParts::for_tests(open(disk, supported_versions).await.unwrap(), Arc::new(NoPeers));
     Replica::start(parts).await.unwrap()
 }
 

@@ -79,6 +79,32 @@ pub struct NodeOptions {
     pub skip_entries: Vec<PoisonEntry>,
 }
 
+impl NodeOptions {
+    /// Default options for tests, which override only what they need. The node forms a cluster by itself.
+    pub fn for_tests(node_id: NodeId, data_dir: PathBuf, peer_listener: std::net::TcpListener) -> Self {
+        Self {
+            node_id,
+            data_dir,
+            peer_addr: peer_listener.local_addr().expect("a listener is bound").to_string(),
+            peer_listener,
+            client_url: format!("http://node-{node_id}"),
+            initial_cluster: Vec::new(),
+            mode: StartMode::Form,
+            promotion: Promotion::WhenCaughtUp,
+            leader_priority: 0,
+            max_cluster_version: None,
+            announced: None,
+            timing: Timing::default(),
+            table_bytes_max: None,
+            version: "test".into(),
+            supported_versions: VersionRange::SUPPORTED,
+            metric_prefixes: MetricPrefixes::default(),
+            tls: None,
+            skip_entries: Vec::new(),
+        }
+    }
+}
+
 /// How a node with an empty data directory gets its cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StartMode {

@@ -96,6 +96,31 @@ pub struct ReplicaParts {
     pub skip_entries: Vec<PoisonEntry>,
 }
 
+impl ReplicaParts {
+    /// Default parts for tests, which override only what they need. The node waits to be added to a cluster.
+    pub fn for_tests(directory: DataDir, transport: Arc<dyn Transport>) -> Self {
+        Self {
+            client_url: format!("http://node-{}", directory.identity.node_id),
+            directory,
+            transport,
+            lost_peers: broadcast::channel(1).1,
+            initial_cluster: BTreeMap::new(),
+            log_disk_stats: Arc::default(),
+            peer_stats: Arc::default(),
+            timing: Timing::default(),
+            table_bytes_max: None,
+            leader_priority: 0,
+            max_cluster_version: None,
+            housekeeping: Housekeeping::default(),
+            on_applied: None,
+            version: "test".into(),
+            metric_prefixes: Arc::default(),
+            wall_clock: || 0,
+            skip_entries: Vec::new(),
+        }
+    }
+}
+
 impl<R: Runtime> Replica<R> {
     /// Starts a replica.
     ///

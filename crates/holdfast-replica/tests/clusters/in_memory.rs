@@ -15,12 +15,12 @@ use holdfast_replica::runtime::env::{
     CallError, CallKind, Disk, DiskDone, DiskLane, DiskOp, NodeId, PeerAddress, PeerLane, PeerService,
     Transport,
 };
-use holdfast_replica::runtime::{Housekeeping, Timing, TokioRuntime};
+use holdfast_replica::runtime::{Housekeeping, TokioRuntime};
 use holdfast_replica::start::{DataDir, NodeReplica, ReplicaParts};
 use holdfast_replica::storage::disk::MemoryDisk;
 use holdfast_replica::storage::log::LogLimits;
 use holdfast_replica::storage::node_store::MemoryNodeStore;
-use tokio::sync::{broadcast, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 
 #[derive(Default)]
 pub(crate) struct Port {
@@ -97,31 +97,18 @@ pub(crate) async fn adjusted_cluster(
         MAY_BLOCK.set(true); // A real node opens its data directory on a blocking thread.
         let directory = DataDir::open_with::<TokioRuntime>(strict, store.clone(), id, versions, limits).await;
         MAY_BLOCK.set(false);
+        let transport = Arc::new(Network { from: id, ports: ports.clone() });
         let mut parts = ReplicaParts {
-            directory: directory.unwrap(),
-            transport: Arc::new(Network { from: id, ports: ports.clone() }),
-            lost_peers: broadcast::channel(1).1,
             initial_cluster: (1..=voters)
                 .filter(|_| id <= voters)
                 .map(|id| (id, format!("node-{id}")))
                 .collect(),
-            log_disk_stats: Arc::default(),
-            peer_stats: Arc::default(),
-            timing: Timing::default(),
             housekeeping: Housekeeping {
                 snapshot_log_bytes_min: 2_000,
                 log_kept_bytes: 3_000,
                 ..Housekeeping::default()
             },
-            skip_entries: Vec::new(),
-            table_bytes_max: None,
-            leader_priority: 0,
-            max_cluster_version: None,
-            on_applied: None,
-            client_url: String::new(),
-            version: "test".into(),
-            metric_prefixes: Arc::default(),
-            wall_clock: || 0,
+            ..ReplicaParts::for_tests(directory.unwrap(), transport)
         };
         adjust(&mut parts);
         let replica = NodeReplica::start(parts).await.unwrap();

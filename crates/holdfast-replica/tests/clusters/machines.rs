@@ -6,7 +6,6 @@ use std::path::PathBuf;
 
 use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::leader::Promotion;
-use holdfast_replica::runtime::Timing;
 use holdfast_replica::start::{self, NodeOptions, NodeReplica, OpenError, StartMode};
 
 /// The nodes' data directories and addresses, which persist across restarts.
@@ -77,24 +76,14 @@ impl Machines {
             StartMode::Join => (Vec::new(), Promotion::Never),
         };
         NodeOptions {
-            metric_prefixes: Default::default(),
-            skip_entries: Vec::new(),
-            table_bytes_max: None,
-            leader_priority: 0,
             max_cluster_version: self.caps.get(&id).copied(),
-            tls: None,
-            node_id: id,
-            data_dir: self.data_dir(id),
-            peer_listener: TcpListener::bind(at).unwrap(),
-            peer_addr: at.to_string(),
-            client_url: format!("http://node-{id}"),
             mode,
             promotion,
             announced: self.announces.then(|| at.to_string()),
             initial_cluster,
-            timing: Timing::default(),
             version: format!("supports {supported_versions}"),
             supported_versions,
+            ..NodeOptions::for_tests(id, self.data_dir(id), TcpListener::bind(at).unwrap())
         }
     }
 
