@@ -1,4 +1,4 @@
-//! Consumers of applied log entries: waiters, claims, counters and the lock history.
+//! Consumers of applied log entries: waiters, watchers, claims, counters and the lock history.
 
 pub(crate) mod checkpoints;
 pub(crate) mod claims;
@@ -8,6 +8,7 @@ pub(crate) mod key_feed;
 pub(crate) mod lock_counters;
 pub(crate) mod metric_prefixes;
 pub(crate) mod waiters;
+pub(crate) mod watchers;
 
 pub use key_feed::{KeyFeed, KeyListener};
 pub use lock_counters::PrefixMetrics;

@@ -19,6 +19,7 @@ mod peer_query;
 pub mod redis;
 mod redis_clients;
 mod service;
+mod stream_pacing;
 mod throttle;
 mod token_hashes;
 

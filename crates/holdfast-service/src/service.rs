@@ -21,6 +21,7 @@ use crate::error::ServiceResult;
 use crate::metrics::{LockMetrics, RedisMetrics};
 use crate::overview::Overview;
 use crate::redis_clients::RedisClients;
+use crate::stream_pacing::StreamPacing;
 use crate::throttle::Throttle;
 
 /// How many threads may read the data directory for requests. A hung disk must leave threads for metrics and probes.
@@ -39,6 +40,7 @@ pub struct Service {
     pub(crate) backups: Arc<BackupStats>,
     /// Admits one search for the locks of a token at a time, because each hashes every lock's name.
     pub(crate) token_searches: Throttle,
+    pub(crate) stream_pacing: Arc<StreamPacing>,
     pub(crate) certificates: Option<Certificates>,
     peer_stats: Arc<PeerStats>,
     disk_readers: Arc<Semaphore>,
@@ -62,6 +64,7 @@ impl Service {
             redis_metrics,
             backups: Arc::default(),
             token_searches: Throttle::default(),
+            stream_pacing: Arc::new(StreamPacing::start()),
             certificates: tls.as_ref().map(NodeTls::certificates).cloned(),
             peer_stats: replica.status().peer_stats,
             disk_readers: Arc::new(Semaphore::new(DISK_READERS_MAX)),

@@ -1,4 +1,4 @@
-//! Passes applied entries to waiters, claims, counters and readers.
+//! Passes applied entries to waiters, watchers, claims, counters and readers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,6 +12,7 @@ use crate::apply::claims::Claims;
 use crate::apply::key_feed::{KeyFeed, KeyProgress};
 use crate::apply::lock_counters::LockCounters;
 use crate::apply::waiters::Waiters;
+use crate::apply::watchers::Watchers;
 use crate::raft::listener::{ApplyListener, Position, Progress};
 use crate::raft::pacing::Pacing;
 use crate::runtime::env::Runtime;
@@ -29,6 +30,7 @@ pub(crate) struct Schedule {
 /// The consumers of applied entries.
 pub(crate) struct Effects {
     pub(crate) waiters: Waiters,
+    pub(crate) watchers: Watchers,
     pub(crate) claims: Claims,
     pub(crate) counters: LockCounters,
     pub(crate) keys: KeyProgress,
@@ -38,7 +40,6 @@ pub(crate) struct Effects {
     pub(crate) term_and_fence_advance: Watched<(u64, bool)>,
     /// Notifies only of deadlines before the tick task's next wakeup.
     pub(crate) schedule: Watched<Schedule>,
-    pub(crate) last_event: Watched<u64>,
     /// The table's estimated memory.
     pub(crate) table_bytes: AtomicU64,
     /// Its highest value, including the replay at startup. The housekeeper resets it.
@@ -52,6 +53,7 @@ impl Effects {
     pub(crate) fn new(waiters: Waiters, claims: Claims, counters: LockCounters, pacing: Arc<Pacing>) -> Self {
         Self {
             waiters,
+            watchers: Watchers::default(),
             claims,
             counters,
             keys: KeyProgress::default(),
@@ -59,7 +61,6 @@ impl Effects {
             progress: Watched::new(Progress::default()),
             term_and_fence_advance: Watched::new((0, false)),
             schedule: Watched::new(Schedule::default()),
-            last_event: Watched::new(0),
             table_bytes: 0.into(),
             table_bytes_peak: 0.into(),
             pacing,
@@ -109,7 +110,6 @@ impl Effects {
             schedule.note_due(table.next_due()) || needs_earlier_tick || table.has_overdue()
         });
         self.version.change(|version| std::mem::replace(version, table.version()) != table.version());
-        self.last_event.change(|last| std::mem::replace(last, table.seq()) != table.seq());
     }
 
     /// Sets the tick task's next wakeup. `seen` is the deadline that it was computed from.
@@ -130,6 +130,7 @@ impl ApplyListener for Effects {
         self.keys.advance(position.term, table, KeyFeed::Changes(keys));
         self.checkpoints.note_entry(position.index, self.progress.get().now, table);
         self.advance(position, table);
+        self.watchers.applied(&events, table.seq());
     }
 
     fn installed(&self, position: Position, table: &LockTable) {
@@ -137,6 +138,7 @@ impl ApplyListener for Effects {
         self.waiters.resync(position, table);
         self.keys.advance(position.term, table, KeyFeed::Snapshot);
         self.advance(position, table);
+        self.watchers.installed(table.seq());
     }
 }
 

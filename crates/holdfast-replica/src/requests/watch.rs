@@ -3,17 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::{Event, EventHistory, LockName, Wait};
+use holdfast_core::{Event, EventHistory, EventKind, LockName, Wait};
+use openraft_rt::Instant as _;
 
+use crate::apply::watchers::{Filter, Subscription};
 use crate::propose::error::RequestError;
 use crate::requests::components::Components;
 use crate::requests::replica::Replica;
 use crate::runtime::env::Runtime;
 use crate::runtime::request_timing::{self, StepKind};
 
-/// The maximum number of events in one update.
-const BATCH_LEN_MAX: usize = 256;
-/// The minimum pause between updates, so that events are batched under load.
+/// The maximum size of an update with several events. A watcher that stops reading keeps one update in memory.
+const UPDATE_BYTES_MAX: usize = 16 << 10;
+/// About how many bytes a client receives for an event's field names and numbers, and for each of its slots.
+const EVENT_BYTES: usize = 180;
+const SLOT_BYTES: usize = 6;
+/// The pause of a stream that has caught up, so that events are batched under load.
 const COALESCE: Duration = Duration::from_millis(5);
 
 /// The next item of an event stream.
@@ -38,14 +43,14 @@ pub enum WatchUpdate {
 /// The events of all locks with a name prefix.
 pub struct EventStream<R: Runtime> {
     inner: Arc<Components<R>>,
-    prefix: String,
-    /// Whether `prefix` is the whole name.
-    is_exact: bool,
-    /// The stream is complete up to this sequence number.
+    filter: Filter,
+    /// The stream has read the history up to this sequence number.
     seq: u64,
     /// The reason for an initial reset.
     reset: Option<&'static str>,
-    has_sent: bool,
+    /// Set if the last read reached the end of the history.
+    subscription: Option<Subscription>,
+    paused_until: Option<R::Instant>,
 }
 
 impl<R: Runtime> Replica<R> {
@@ -58,14 +63,14 @@ impl<R: Runtime> Replica<R> {
         let is_ahead = since.is_some_and(|since| since > last);
         Ok(EventStream {
             inner: self.0.clone(),
-            prefix: prefix.to_owned(),
-            is_exact: false,
+            filter: Filter { prefix: prefix.as_bytes().into(), is_exact: false },
             seq: if is_ahead { last } else { since.unwrap_or(last) },
             reset: is_ahead.then_some(
                 "no event has that sequence number yet: it may come from another cluster, or from before a \
                  restore",
             ),
-            has_sent: false,
+            subscription: None,
+            paused_until: None,
         })
     }
 
@@ -79,30 +84,8 @@ impl<R: Runtime> Replica<R> {
         since: Option<u64>,
         wait: Wait,
     ) -> Result<(), RequestError> {
-        let last = self.0.last_event().await?;
-        let seq = since.unwrap_or(last);
-        if seq > last {
-            return Ok(());
-        }
-        let mut stream = EventStream {
-            inner: self.0.clone(),
-            prefix: lock.as_str().to_owned(),
-            is_exact: false,
-            seq,
-            reset: None,
-            has_sent: false,
-        };
-        let happened = async {
-            loop {
-                match stream.next().await? {
-                    WatchUpdate::Reset { .. } => return Ok(()),
-                    WatchUpdate::Events { events, .. } if events.iter().any(|event| event.lock == *lock) => {
-                        return Ok(());
-                    }
-                    WatchUpdate::Events { .. } => {}
-                }
-            }
-        };
+        let mut stream = self.watch(lock.as_str(), since).await?.exact();
+        let happened = async { stream.next().await.map(drop) };
         let _step = request_timing::step::<R>(StepKind::EventWait);
         R::timeout(Duration::from_millis(wait.ms()), Box::pin(happened)).await.unwrap_or(Ok(()))
     }
@@ -121,12 +104,18 @@ impl<R: Runtime> EventStream<R> {
     /// Restricts the stream to the lock whose name equals the prefix.
     #[must_use]
     pub fn exact(self) -> Self {
-        Self { is_exact: true, ..self }
+        Self { filter: Filter { is_exact: true, ..self.filter }, ..self }
     }
 
-    /// The stream is complete up to this sequence number.
+    /// The stream is complete up to this sequence number. It advances over unrelated events, but never past a matching
+    /// event that was not returned.
     pub fn seq(&self) -> u64 {
-        self.seq
+        self.subscription.as_ref().map_or(self.seq, Subscription::quiet_until)
+    }
+
+    /// Whether the stream's last read reached the newest event.
+    pub fn has_caught_up(&self) -> bool {
+        self.subscription.is_some()
     }
 
     /// Waits for the next update. Cancel-safe.
@@ -134,46 +123,49 @@ impl<R: Runtime> EventStream<R> {
     /// # Errors
     /// If this node closes.
     pub async fn next(&mut self) -> Result<WatchUpdate, RequestError> {
-        if let Some(reason) = self.reset.take() {
-            return Ok(WatchUpdate::Reset { seq: self.seq, reason });
-        }
-        if self.has_sent {
-            R::sleep(COALESCE).await;
-            self.has_sent = false;
-        }
         loop {
-            self.inner.check_serving()?;
-            let mut last = self.inner.effects.last_event.watch();
-            last.take();
-            let history = self.inner.consensus.machine.read(|state| state.table.event_history());
-            if let Some(update) = self.collect(&history) {
-                self.has_sent = true;
+            self.readable().await?;
+            if let Some(update) = self.read() {
                 return Ok(update);
             }
-            let closing = self.inner.node.is_draining.wait_for(|draining| *draining);
-            R::select2(closing, last.changed()).await;
         }
     }
 
-    fn collect(&mut self, history: &EventHistory) -> Option<WatchUpdate> {
-        let Some(events) = history.after(self.seq) else {
-            self.seq = history.seq();
+    /// Waits until [`Self::read`] may return an update. Cancel-safe.
+    ///
+    /// # Errors
+    /// If this node closes.
+    pub async fn readable(&self) -> Result<(), RequestError> {
+        if let Some(subscription) = &self.subscription {
+            let closing = self.inner.node.is_draining.wait_for(|draining| *draining);
+            R::select2(closing, subscription.woken()).await;
+        }
+        if let Some(until) = self.paused_until.filter(|until| *until > R::Instant::now()) {
+            R::sleep_until(until).await;
+        }
+        self.inner.check_serving()
+    }
+
+    /// Returns the next update, if there is one.
+    pub fn read(&mut self) -> Option<WatchUpdate> {
+        if let Some(reason) = self.reset.take() {
+            return Some(WatchUpdate::Reset { seq: self.seq, reason });
+        }
+        let (after, history, subscription) = self.inner.consensus.machine.read(|state| {
+            (self.seq(), state.table.event_history(), self.inner.effects.watchers.subscribe(&self.filter))
+        });
+        (self.seq, self.subscription) = (history.seq(), Some(subscription));
+        let Some(Batch { events, is_cut }) = Batch::collect(&history, after, &self.filter) else {
             let reason = "the requested events are no longer retained";
             return Some(WatchUpdate::Reset { seq: self.seq, reason });
         };
-        let wanted = events.filter(|event| {
-            event
-                .lock
-                .as_str()
-                .strip_prefix(&self.prefix)
-                .is_some_and(|rest| !self.is_exact || rest.is_empty())
-        });
-        let batch: Vec<_> = wanted.take(BATCH_LEN_MAX).cloned().collect();
-        self.seq = match batch.last() {
-            Some(last) if batch.len() == BATCH_LEN_MAX => last.seq,
-            _ => history.seq(),
-        };
-        (!batch.is_empty()).then_some(WatchUpdate::Events { events: batch, seq: self.seq })
+        let last = events.last()?;
+        if is_cut {
+            (self.seq, self.subscription) = (last.seq, None);
+        } else {
+            self.paused_until = Some(R::Instant::now() + COALESCE);
+        }
+        Some(WatchUpdate::Events { events, seq: self.seq })
     }
 
     /// Checks that the node is not partitioned, which would look like an idle stream.
@@ -183,4 +175,39 @@ impl<R: Runtime> EventStream<R> {
     pub async fn check(&self) -> Result<(), RequestError> {
         self.inner.last_event().await.map(|_| ())
     }
+}
+
+/// The events of one update.
+struct Batch {
+    events: Vec<Event>,
+    /// The history has more matching events, which did not fit.
+    is_cut: bool,
+}
+
+impl Batch {
+    /// Returns `None` if the history no longer has all events after `seq`.
+    fn collect(history: &EventHistory, seq: u64, filter: &Filter) -> Option<Self> {
+        let (mut events, mut bytes) = (Vec::new(), 0);
+        for event in history.after(seq)?.filter(|event| filter.matches(&event.lock)) {
+            bytes += estimated_bytes(event);
+            if bytes > UPDATE_BYTES_MAX && !events.is_empty() {
+                return Some(Self { events, is_cut: true });
+            }
+            events.push(event.clone());
+        }
+        Some(Self { events, is_cut: false })
+    }
+}
+
+fn estimated_bytes(event: &Event) -> usize {
+    let metadata = match &event.what {
+        EventKind::Acquired { metadata, .. } | EventKind::Changed { metadata, .. } => {
+            metadata.as_json().len()
+        }
+        EventKind::Queued | EventKind::Left(_) | EventKind::Ended { .. } => 0,
+    };
+    let names =
+        event.lock.as_str().len() + event.owner.as_str().len() + event.owner.caller().map_or(0, str::len);
+    let intervention = event.by.as_ref().map_or(0, |by| by.by.as_str().len() + by.reason.as_str().len());
+    EVENT_BYTES + names + metadata + intervention + SLOT_BYTES * event.slots.len()
 }

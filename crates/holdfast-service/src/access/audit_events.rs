@@ -13,6 +13,9 @@ use super::audit::{AuditLog, Priority};
 
 /// The pause while the node has no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// A burst of events pauses after this many, so that the log's thread can keep up and other tasks can run.
+const BURST_LEN: u64 = 256;
+const BURST_PAUSE: Duration = Duration::from_millis(5);
 
 /// Audits all events from the node's recovery on. It never returns.
 pub(super) async fn run(replica: &NodeReplica, audit: &AuditLog) {
@@ -33,7 +36,12 @@ async fn follow(
     loop {
         let before = *seen.insert(stream.seq());
         match stream.next().await? {
-            WatchUpdate::Events { events, .. } => events.iter().for_each(|event| write(audit, event)),
+            WatchUpdate::Events { events, seq } => {
+                events.iter().for_each(|event| write(audit, event));
+                if seq / BURST_LEN > before / BURST_LEN {
+                    tokio::time::sleep(BURST_PAUSE).await;
+                }
+            }
             WatchUpdate::Reset { seq, .. } => audit.count_dropped(seq.saturating_sub(before)),
         }
     }

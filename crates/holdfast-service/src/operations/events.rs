@@ -1,5 +1,8 @@
 //! The event stream, and the history of a lock.
 
+#[cfg(test)]
+mod tests;
+
 use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +13,7 @@ use holdfast_api::latest::{ClusterEvent, EventReset, LockEvent, PastHold, PastHo
 use holdfast_core::{ClusterTime, Event, EventKind, Fence, LockName, LockTable, WallClock};
 use holdfast_replica::requests::{Consistency, RecentEvents, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::responses::{self, rfc_3339};
 use crate::context::RequestContext;
@@ -18,6 +21,7 @@ use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
 use crate::overview::{Sample, Selection};
 use crate::service::Service;
+use crate::stream_pacing::StreamPacing;
 
 /// How often a stream checks that this node follows the cluster, and sends its position.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -63,9 +67,12 @@ impl Service {
                 true => Some(self.replica.read(Consistency::Linearizable, StreamStart::of).await?),
                 false => None,
             };
+            let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
+            heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            let updates = Watcher { events, heartbeat, begun, pacing: self.stream_pacing.clone() }.updates();
             let updates = match include.cluster {
-                true => self.with_cluster(updates(events, begun)).boxed(),
-                false => updates(events, begun).boxed(),
+                true => self.with_cluster(updates).boxed(),
+                false => updates.boxed(),
             };
             // The first item makes proxies pass the response on, and gives the client a position to resume from.
             let updates = stream::iter([Update::Position(since.unwrap_or(seq))]).chain(updates);
@@ -141,18 +148,35 @@ impl StreamStart {
     }
 }
 
-/// Streams events and heartbeats. If `begun` is set, events include their age.
-fn updates(events: NodeEventStream, begun: Option<StreamStart>) -> impl Stream<Item = Update> {
-    let mut heartbeat = tokio::time::interval_at(Instant::now() + HEARTBEAT, HEARTBEAT);
-    heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    stream::unfold((events, heartbeat, begun), |(mut events, mut heartbeat, begun)| async move {
-        let update = tokio::select! {
-            biased;
-            _ = heartbeat.tick() => events.check().await.ok().map(|()| Update::Position(events.seq()))?,
-            update = events.next() => converted(update.ok()?, begun.as_ref()),
-        };
-        Some((update, (events, heartbeat, begun)))
-    })
+/// The source of one client's lock events and heartbeats.
+struct Watcher {
+    events: NodeEventStream,
+    heartbeat: Interval,
+    /// If set, events include their age.
+    begun: Option<StreamStart>,
+    pacing: Arc<StreamPacing>,
+}
+
+impl Watcher {
+    fn updates(self) -> impl Stream<Item = Update> {
+        stream::unfold(self, |mut watcher| async move { Some((watcher.next().await?, watcher)) })
+    }
+
+    async fn next(&mut self) -> Option<Update> {
+        let Self { events, heartbeat, begun, pacing } = self;
+        loop {
+            tokio::select! {
+                biased;
+                _ = heartbeat.tick() => return events.check().await.ok().map(|()| Update::Position(events.seq())),
+                readable = events.readable() => readable.ok()?,
+            }
+            let turns = if events.has_caught_up() { &pacing.current } else { &pacing.behind };
+            let update = turns.run(|| events.read().map(|update| converted(update, begun.as_ref()))).await;
+            if update.is_some() {
+                return update;
+            }
+        }
+    }
 }
 
 fn converted(update: WatchUpdate, begun: Option<&StreamStart>) -> Update {
@@ -208,22 +232,5 @@ fn past_hold(hold: holdfast_replica::requests::PastHold) -> PastHold {
         by,
         reason,
         at: hold.unix_ms.and_then(rfc_3339),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use holdfast_core::{Batch, Op};
-
-    use super::*;
-
-    #[test]
-    fn the_age_of_an_event_includes_an_outage() {
-        let mut table = LockTable::default();
-        for (now, unix_ms) in [(0, 1_000_000), (2_000, 1_062_000)] {
-            table.apply(&Batch { now: ClusterTime(now), ops: vec![Op::RecordWallClock { unix_ms }] });
-        }
-        let start = StreamStart::of(&table, ClusterTime(3_000));
-        assert_eq!([1_000, 2_500, 4_000].map(|at| start.age_ms(ClusterTime(at))), [62_000, 500, 0]);
     }
 }
