@@ -62,6 +62,14 @@ pub fn set_unacknowledged_timeout(socket: &Socket, timeout: Duration) -> io::Res
     socket.set_tcp_user_timeout(Some(timeout))
 }
 
+/// Makes writes wait while the kernel has this many unsent bytes. Bytes in flight do not count.
+///
+/// # Errors
+/// Returns the OS error.
+pub fn set_unsent_limit(socket: &Socket, bytes: u32) -> io::Result<()> {
+    socket.set_tcp_notsent_lowat(bytes)
+}
+
 /// The address of a Unix socket in the abstract namespace.
 ///
 /// # Errors

@@ -73,6 +73,11 @@ pub fn set_unacknowledged_timeout(_socket: &Socket, _timeout: Duration) -> io::R
     Ok(())
 }
 
+/// Does nothing on this platform, where only the socket's send buffer limits the unsent bytes.
+pub fn set_unsent_limit(_socket: &Socket, _bytes: u32) -> io::Result<()> {
+    Ok(())
+}
+
 /// Fails, because only Linux has the abstract namespace.
 pub fn abstract_socket_address(_name: &[u8]) -> io::Result<SocketAddr> {
     Err(io::Error::new(io::ErrorKind::Unsupported, "only Linux has abstract socket names"))

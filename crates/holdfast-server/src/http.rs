@@ -14,6 +14,7 @@ mod request_id;
 mod request_log;
 mod response;
 mod route;
+mod streaming;
 
 pub(crate) use self::app::{App, AppState};
 pub(crate) use self::body::{JsonBytes, Valid, ValidOrDefault};
@@ -31,3 +32,4 @@ pub(crate) use self::request_id::REQUEST_ID_LEN_MAX;
 pub(crate) use self::request_log::RequestLog;
 pub(crate) use self::response::{JSON, await_grant, grant_response, typed};
 pub(crate) use self::route::{Parameters, Route};
+pub(crate) use self::streaming::one_chunk_at_a_time;

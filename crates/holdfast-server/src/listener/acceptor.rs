@@ -23,6 +23,8 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEPALIVE_RETRIES: u32 = 3;
 /// A client that stops reading its response is disconnected after this time, which matches the keepalive timeout.
 const UNREAD_TIMEOUT: Duration = Duration::from_secs(25);
+/// How much the kernel queues for an HTTP client that is not reading. It counts towards the node's memory limit.
+const UNSENT_BYTES_MAX: u32 = 16 << 10;
 
 /// Accepts clients and retries after errors.
 pub(super) struct Acceptor {
@@ -60,7 +62,7 @@ impl Acceptor {
                     if !self.is_out_of_descriptors() {
                         self.pause = None;
                     }
-                    set_socket_options(&stream);
+                    set_socket_options(&stream, port);
                     return (stream, port);
                 }
                 Err(error) if is_about_descriptors(&error) && self.spare.take().is_some() => {
@@ -87,7 +89,7 @@ impl Acceptor {
     }
 }
 
-fn set_socket_options(stream: &TcpStream) {
+fn set_socket_options(stream: &TcpStream, port: PortKind) {
     let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE_TIME)
         .with_interval(KEEPALIVE_INTERVAL)
@@ -95,6 +97,11 @@ fn set_socket_options(stream: &TcpStream) {
     let socket = SockRef::from(stream);
     let result = stream.set_nodelay(true).and_then(|()| socket.set_tcp_keepalive(&keepalive));
     let result = result.and_then(|()| holdfast_os::set_unacknowledged_timeout(&socket, UNREAD_TIMEOUT));
+    let result = result.and_then(|()| match port {
+        PortKind::Http => holdfast_os::set_unsent_limit(&socket, UNSENT_BYTES_MAX),
+        // A Redis client may send a long pipeline before it reads any reply.
+        PortKind::Health | PortKind::Redis | PortKind::Sentinel => Ok(()),
+    });
     if let Err(error) = result {
         tracing::debug!(%error, "cannot set the socket options of a connection");
     }

@@ -20,6 +20,8 @@ use crate::tls::Transport;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a rejected client may keep sending.
 const LINGER: Duration = Duration::from_secs(2);
+/// How much rustls encrypts ahead for a client that is not reading. One record has this size.
+const SEND_BUFFER_BYTES: usize = 16 << 10;
 
 /// Waits for the client's first byte, and leaves it in the socket.
 pub(super) async fn is_tls(stream: &TcpStream) -> bool {
@@ -41,7 +43,8 @@ pub(super) async fn accept(
     };
     let handshake = TlsAcceptor::from(Arc::new(checks.server_config())).accept(stream).into_fallible();
     match timeout(HANDSHAKE_TIMEOUT, handshake_threads::run(handshake)).await {
-        Ok(Ok(stream)) => {
+        Ok(Ok(mut stream)) => {
+            stream.get_mut().1.set_buffer_limit(Some(SEND_BUFFER_BYTES));
             transport.metrics.completed.fetch_add(1, Relaxed);
             if let Some(certificate) = connection.tls.get_or_init(|| checks.take_accepted().map(Box::new)) {
                 transport.expiring_clients.note_handshake(certificate, SystemTime::now());

@@ -1,10 +1,9 @@
 //! The event stream, and the history of a lock.
 
-use std::convert::Infallible;
+use std::io::Write;
 use std::time::SystemTime;
 
 use axum::Json;
-use axum::body::Body;
 use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::request::Parts;
@@ -16,7 +15,10 @@ use holdfast_service::{Sample, Update};
 use serde::Serialize;
 
 use super::params::{BeforeFence, IncludeParam, OneLock, Page, Prefix, Read, Since};
-use crate::http::{ApiError, ApiResult, App, AppState, Call, Name, Query, Selected, is_from_browser, typed};
+use crate::http::{
+    ApiError, ApiResult, App, AppState, Call, Name, Query, Selected, is_from_browser, one_chunk_at_a_time,
+    typed,
+};
 
 const EVENT_STREAM: &str = "text/event-stream";
 
@@ -48,9 +50,9 @@ pub(super) async fn watch_events(
     let head = include.cluster.then_some(head);
     let messages = updates.map(move |update| {
         let status = |sample| head.as_ref().map(|head| status(&app, head, sample));
-        Ok::<_, Infallible>(encode(update, status))
+        encode(update, status)
     });
-    Ok(([("holdfast-seq", seq)], typed(EVENT_STREAM, Body::from_stream(messages))).into_response())
+    Ok(([("holdfast-seq", seq)], typed(EVENT_STREAM, one_chunk_at_a_time(messages))).into_response())
 }
 
 /// A browser's `EventSource` never reconnects after an error status. It gets an empty stream instead.
@@ -87,8 +89,11 @@ fn encode(update: Update, status: impl FnOnce(Sample) -> Option<StatusEvent>) ->
 }
 
 fn write_event(text: &mut Vec<u8>, kind: &str, seq: Option<u64>, data: &impl Serialize) {
-    let id = seq.map(|seq| format!("id: {seq}\n")).unwrap_or_default();
-    text.extend_from_slice(format!("event: {kind}\n{id}data: ").as_bytes());
+    let head = match seq {
+        Some(seq) => write!(text, "event: {kind}\nid: {seq}\ndata: "),
+        None => write!(text, "event: {kind}\ndata: "),
+    };
+    head.expect("memory takes all bytes");
     serde_json::to_writer(&mut *text, data).expect("events have text keys only, and memory takes all bytes");
     text.extend_from_slice(b"\n\n");
 }
