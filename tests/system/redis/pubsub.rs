@@ -29,6 +29,29 @@ async fn subscribers_at_all_nodes_get_each_message_once_and_in_order() {
 }
 
 #[tokio::test]
+async fn a_subscriber_that_fell_behind_gets_its_backlog_before_any_reply() {
+    const MESSAGES: usize = 1_500;
+    let cluster = start(1).await;
+    let node = cluster.node(1);
+    let (mut publisher, mut quiet, mut leaving) =
+        (node.redis().await, node.redis().await, node.redis().await);
+    quiet.ask("SUBSCRIBE c").await;
+    leaving.ask("SUBSCRIBE c").await;
+    // Together they exceed what the sockets can buffer.
+    let commands: Vec<_> = (0..MESSAGES).map(|n| format!("PUBLISH c {n:04000}")).collect();
+    publisher.pipeline(&commands).await;
+    let message = |n: usize| format!("[message, c, {n:04000}]");
+    for n in 0..MESSAGES {
+        assert_eq!(quiet.reply().await.to_string(), message(n));
+    }
+    assert_eq!(leaving.ask("UNSUBSCRIBE").await.to_string(), message(0));
+    for n in 1..MESSAGES {
+        assert_eq!(leaving.reply().await.to_string(), message(n));
+    }
+    assert_eq!(leaving.reply().await.to_string(), "[unsubscribe, c, 0]");
+}
+
+#[tokio::test]
 async fn the_subscribers_of_all_nodes_are_counted_until_they_leave() {
     let cluster = start(3).await;
     let [mut redis, mut subscriber, _] = connect_to_each(&cluster).await;

@@ -31,6 +31,8 @@ const HALF_CLOSE_GRACE: Duration = Duration::from_millis(250);
 const SUBSCRIPTION_TIME_MAX: Duration = Duration::from_millis(400);
 /// How often a draining connection checks whether its locks have expired or were released on another connection.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// How many bytes of messages are encoded ahead of a subscriber. The rest stay in its mailbox.
+const MESSAGES_AHEAD_BYTES: usize = 6 << 10;
 
 pub(super) struct RespConnection<'a, S> {
     state: ConnectionState<'a>,
@@ -66,6 +68,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             false => self.state.port.draining.subscribe(),
         };
         self.serve(draining, stop).await;
+        self.deliver_backlog().await;
         self.state.subscriber = None;
         self.wire.close().await;
         if self.state.must_close {
@@ -80,19 +83,28 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         let mut stopped = pin!(stop_requested(stop));
         let mut is_draining = false;
         while !self.state.must_close {
+            let has_messages = self.state.backlog_len() > 0;
+            let wire_ready = async {
+                match has_messages {
+                    true => self.wire.next_input_or_written().await,
+                    false => self.wire.next_input().await,
+                }
+            };
             tokio::select! {
                 () = &mut stopped => break,
                 () = &mut drain_begun, if !is_draining => is_draining = true,
                 () = async { tokio::time::sleep(IDLE_CHECK_INTERVAL).await }, if is_draining => {}
                 () = self.state.stackexchange_outdated() => break,
-                () = self.state.next_message() => self.deliver_messages().await,
+                () = self.state.next_message() => self.deliver_messages(),
                 () = self.mirror.next_event() => Box::pin(self.deliver_upstream_messages()).await,
-                () = self.wire.next_input() => match self.wire.has_new_input {
+                () = wire_ready => match self.wire.has_new_input {
                     true => self.handle_input(&mut stop_of_waits).await,
-                    false => break,
+                    false if self.wire.is_input_closed => break,
+                    false => self.deliver_messages(),
                 },
             }
             if is_draining && Box::pin(self.is_idle()).await {
+                self.deliver_backlog().await;
                 // The client's next command must not reset the connection before it has read these replies.
                 self.state.must_close |= !self.wire.output.is_empty();
                 break;
@@ -109,6 +121,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
     async fn handle_input(&mut self, stop: &mut watch::Receiver<bool>) {
         let _in_flight = (!self.state.is_established()).then(|| self.state.connection.begin());
         self.check_tls();
+        self.deliver_backlog().await;
         self.step_begun = Instant::now();
         let caller = &mut self.state.caller;
         caller.time_lost = caller.time_lost.min(self.step_begun - self.wire.arrived);
@@ -212,12 +225,18 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
 
     async fn change_subscriptions(&mut self, request: &Request) {
         let mut replies = self.state.change_subscriptions(request).await;
+        let is_unsubscribe = request.command.name.ends_with("unsubscribe");
+        if is_unsubscribe {
+            self.deliver_backlog().await;
+            if !self.state.must_close {
+                self.deliver_messages(); // An empty mailbox can still have an error.
+            }
+            self.state.subscriber.take_if(|subscriber| subscriber.count() == 0);
+        }
         if !self.state.is_sentinel() {
             match self.mirror.follow(self.state.subscriber.as_ref()).await {
                 // Messages must follow the subscribe confirmation and precede the unsubscribe confirmation.
-                Ok(messages) if request.command.name.ends_with("unsubscribe") => {
-                    replies = [messages, replies].concat()
-                }
+                Ok(messages) if is_unsubscribe => replies = [messages, replies].concat(),
                 Ok(messages) => replies.extend(messages),
                 Err(reply) => return self.close_with(&reply),
             }
@@ -269,15 +288,25 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         result.unwrap_or_else(|error| error)
     }
 
-    async fn deliver_messages(&mut self) {
-        if self.has_room().await {
-            let messages = self.state.take_messages();
+    fn deliver_messages(&mut self) {
+        let messages = self.state.take_messages(MESSAGES_AHEAD_BYTES.saturating_sub(self.wire.output.len()));
+        self.send_all(&messages);
+    }
+
+    /// Sends the messages that are pending now, ahead of a reply or a disconnect. They count as unread replies.
+    async fn deliver_backlog(&mut self) {
+        let mut left = self.state.backlog_len();
+        while left > 0 && !self.wire.is_broken && self.has_room().await {
+            let messages = self.state.take_messages(MESSAGES_AHEAD_BYTES);
+            left = left.saturating_sub(messages.len());
             self.send_all(&messages);
         }
     }
 
     async fn deliver_upstream_messages(&mut self) {
-        self.deliver_messages().await; // This also checks the subscriber's permissions.
+        if self.has_room().await {
+            self.deliver_messages(); // This also checks the subscriber's permissions.
+        }
         if self.state.must_close {
             return;
         }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_redis::{Reply, errors};
-use holdfast_service::redis::{Request, Topic};
+use holdfast_service::redis::{Request, Subscriber, Topic};
 
 use super::state::{ConnectionState, text, word};
 
@@ -36,11 +36,7 @@ impl ConnectionState<'_> {
         if confirmations.is_empty() {
             confirmations.push(confirmation(Reply::Null, self.subscriptions()));
         }
-        // Pending messages must precede the unsubscribe confirmation.
-        let mut replies = self.take_messages();
-        self.subscriber.take_if(|subscriber| subscriber.count() == 0);
-        replies.append(&mut confirmations);
-        replies
+        confirmations
     }
 
     async fn subscribe(&mut self, topic: Topic, names: &[Bytes]) -> Result<Vec<usize>, Reply> {
@@ -67,11 +63,16 @@ impl ConnectionState<'_> {
         }
     }
 
-    /// Returns the pending messages, ending with an error if the subscriber missed some or lost its permission.
-    pub(super) fn take_messages(&mut self) -> Vec<Reply> {
+    pub(super) fn backlog_len(&self) -> usize {
+        self.subscriber.as_ref().map_or(0, Subscriber::backlog_len)
+    }
+
+    /// Returns about `room` bytes of pending messages. They end with an error if the subscriber missed some or lost its
+    /// permission.
+    pub(super) fn take_messages(&mut self, room: usize) -> Vec<Reply> {
         self.must_close |= self.redis.has_token_ended(&self.caller);
         let Some(subscriber) = &self.subscriber else { return Vec::new() };
-        let messages = self.redis.take_messages(&self.caller, subscriber);
+        let messages = self.redis.take_messages(&self.caller, subscriber, room);
         self.must_close |= messages.last().is_some_and(Reply::is_error);
         messages
     }

@@ -81,6 +81,18 @@ impl<'a, S: ClientStream> Wire<'a, S> {
         .await;
     }
 
+    /// Like [`Self::next_input`], but also returns when all output is written. Cancel-safe.
+    pub(super) async fn next_input_or_written(&mut self) {
+        poll_fn(|cx| {
+            let written = self.poll_write(cx);
+            match self.has_new_input || self.is_input_closed || self.poll_read(cx).is_ready() {
+                true => Poll::Ready(()),
+                false => written,
+            }
+        })
+        .await;
+    }
+
     /// Writes pending output and reads ahead until the client closes its sending side. Cancel-safe.
     pub(super) async fn input_closed(&mut self) {
         poll_fn(|cx| {

@@ -13,7 +13,7 @@ use holdfast_redis::{REPLY_BYTES_MAX, Reply, glob_matches_within};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 
-use super::mailbox::Mailbox;
+use super::mailbox::{MESSAGE_OVERHEAD_BYTES, Mailbox, SharedMessage};
 use crate::redis_clients::{Registry, ReleaseMessage, Sleeping};
 
 /// The maximum number of subscriptions per connection and per node.
@@ -21,8 +21,6 @@ const SUBSCRIPTIONS_MAX: usize = 10_000;
 const NODE_SUBSCRIPTIONS_MAX: usize = 250_000;
 /// The maximum number of distinct patterns per node. Every message is matched against all of them.
 const PATTERNS_MAX: usize = 1_000;
-/// Added to each message's length for memory accounting.
-const MESSAGE_OVERHEAD_BYTES: usize = 256;
 
 /// What is subscribed to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,13 +45,19 @@ impl Message {
     }
 
     /// Queues the message for these subscriptions, and returns the cost in work units.
-    fn send(&self, pattern: Option<&Bytes>, subscriptions: &Subscriptions) -> u64 {
+    fn send(
+        &self,
+        pattern: Option<&Bytes>,
+        subscriptions: &Subscriptions,
+        node_memory: &Arc<AtomicUsize>,
+    ) -> u64 {
         let kind = Bytes::from_static(if pattern.is_some() { b"pmessage" } else { b"message" });
         let parts = [Some(&kind), pattern, Some(&self.channel), Some(&self.payload)];
         let push = Reply::Push(parts.into_iter().flatten().cloned().map(Reply::Bulk).collect());
-        let bytes = self.bytes() + pattern.map_or(0, Bytes::len);
+        let len = self.channel.len() + self.payload.len() + pattern.map_or(0, Bytes::len);
+        let shared = SharedMessage::new(push, len, node_memory);
         for subscription in subscriptions.values().filter(|own| self.revision > own.after_revision) {
-            subscription.mailbox.push(&push, bytes);
+            subscription.mailbox.push(&shared);
         }
         work::READ * subscriptions.len() as u64
     }
@@ -126,7 +130,11 @@ impl Channels {
             None => channels.get(&channel),
         };
         if let Some(subscriptions) = subscriptions {
-            Message { revision: u64::MAX, channel, payload }.send(pattern.as_ref(), subscriptions);
+            Message { revision: u64::MAX, channel, payload }.send(
+                pattern.as_ref(),
+                subscriptions,
+                &self.waiting_bytes,
+            );
         }
     }
 
@@ -134,7 +142,9 @@ impl Channels {
     pub(crate) fn deliver_to_channel(&self, message: &Message) -> u64 {
         let [channels, _] = &*self.topics();
         work::READ
-            + channels.get(&message.channel).map_or(0, |subscriptions| message.send(None, subscriptions))
+            + channels
+                .get(&message.channel)
+                .map_or(0, |subscriptions| message.send(None, subscriptions, &self.waiting_bytes))
     }
 
     /// Delivers a message to matching patterns, resuming after `last` and pausing at `work_max`. Returns the work done.
@@ -150,7 +160,7 @@ impl Channels {
         let mut work_left = u64::MAX;
         for (pattern, subscriptions) in patterns.range((from, Bound::Unbounded)) {
             if glob_matches_within(pattern, &message.channel, &mut work_left) {
-                work_left -= message.send(Some(pattern), subscriptions);
+                work_left -= message.send(Some(pattern), subscriptions, &self.waiting_bytes);
             }
             if u64::MAX - work_left >= work_max {
                 *last = Some(pattern.clone());
@@ -234,7 +244,12 @@ impl Subscriber {
         self.names[topic as usize].iter().cloned().collect()
     }
 
-    /// Resolves when the mailbox may have new messages. Cancel-safe.
+    /// How many messages are waiting in the mailbox.
+    pub fn backlog_len(&self) -> usize {
+        self.mailbox.backlog_len()
+    }
+
+    /// Resolves when an empty mailbox gets a message, or the subscriber may have to be disconnected. Cancel-safe.
     pub async fn next_message(&self) {
         self.mailbox.filled.notified().await;
     }
@@ -333,13 +348,13 @@ impl Subscriber {
     /// A function that sends a message to this subscriber alone.
     pub(crate) fn sender(&self, channel: Bytes, payload: &'static str) -> impl Fn() + Send + use<> {
         let mailbox = self.mailbox.clone();
-        let bytes = MESSAGE_OVERHEAD_BYTES + channel.len();
+        let len = channel.len() + payload.len();
         let push = Reply::Push(vec![Reply::bulk("message"), Reply::Bulk(channel), Reply::bulk(payload)]);
-        move || mailbox.push(&push, bytes)
+        move || mailbox.push(&SharedMessage::new(push.clone(), len, &mailbox.node_memory))
     }
 
-    pub(crate) fn take_messages(&self) -> Vec<Reply> {
-        self.mailbox.take()
+    pub(crate) fn take_messages(&self, room: usize) -> Vec<Reply> {
+        self.mailbox.take(room)
     }
 
     pub(crate) fn is_of(&self, channels: &Arc<Channels>) -> bool {
@@ -371,7 +386,7 @@ mod tests {
         subscriber.subscribe(Topic::Channel, &["jobs".into()], 7).unwrap();
         [message(7, b"old"), message(8, b"new")].iter().for_each(|message| channels.deliver(message));
         let expected = Reply::Push(["message", "jobs", "new"].map(Reply::bulk).into());
-        assert_eq!(subscriber.take_messages(), [expected]);
+        assert_eq!(subscriber.take_messages(usize::MAX), [expected]);
         drop(subscriber);
         assert_eq!((channels.subscriptions(), channels.names(Topic::Channel, b"*")), (0, Some(Vec::new())));
     }
@@ -382,7 +397,7 @@ mod tests {
         let mut subscriber = channels.subscriber();
         subscriber.subscribe(Topic::Pattern, &["j*".into()], 0).unwrap();
         (1..=5).for_each(|revision| channels.deliver(&message(revision, &vec![0; BACKLOG_BYTES_MAX / 3])));
-        let errors: Vec<_> = subscriber.take_messages().iter().map(Reply::is_error).collect();
-        assert_eq!(errors, [false, false, true]);
+        let errors: Vec<_> = subscriber.take_messages(usize::MAX).iter().map(Reply::is_error).collect();
+        assert_eq!(errors, [true]);
     }
 }

@@ -49,9 +49,10 @@ impl RedisService {
         Ok(counts)
     }
 
-    /// Returns the pending messages, ending with an error if the subscriber missed some or lost its permission.
-    pub fn take_messages(&self, caller: &RedisCaller, subscriber: &Subscriber) -> Vec<Reply> {
-        let messages = subscriber.take_messages();
+    /// Returns about `room` bytes of pending messages. They end with an error if the subscriber missed some or lost its
+    /// permission.
+    pub fn take_messages(&self, caller: &RedisCaller, subscriber: &Subscriber, room: usize) -> Vec<Reply> {
+        let messages = subscriber.take_messages(room);
         let check = self.command_check(caller, "subscribe").filter(|_| subscriber.is_of(&self.channels));
         let Some(check) = check else { return messages };
         let mut checked = check.require_permission(RequiredPermission::Known);

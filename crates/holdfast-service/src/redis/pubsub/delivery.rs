@@ -97,6 +97,6 @@ mod tests {
             slices.push(queue.advance(&channels));
         }
         assert!(slices.iter().all(|work| *work < 5 * SLICE_WORK), "{slices:?}");
-        assert_eq!((subscriber.take_messages().len(), queue.bytes), (patterns.len(), 0));
+        assert_eq!((subscriber.take_messages(usize::MAX).len(), queue.bytes), (patterns.len(), 0));
     }
 }
