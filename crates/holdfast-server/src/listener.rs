@@ -10,6 +10,7 @@ mod pacing;
 mod port;
 mod probe;
 mod proxy;
+mod queued_hello;
 mod registry;
 pub(crate) mod sockets;
 #[cfg(test)]
@@ -38,6 +39,8 @@ use crate::metrics::{CloseReason, ConnectionMetrics};
 
 /// How often idle connections are closed and the limits of the process are read.
 const SWEEP_INTERVAL: Duration = Duration::from_millis(250);
+/// At the connection limit, how often to check whether the handshakes in progress have ended.
+const EVICTION_RETRY: Duration = Duration::from_millis(5);
 /// How many idle connections one sweep closes when the process is out of file descriptors.
 const EVICTION_BATCH: usize = 16;
 /// How long requests in flight may take when the node stops.
@@ -83,9 +86,13 @@ impl<P: Protocol> Listener<P> {
                     let batch = if acceptor.is_out_of_descriptors() { EVICTION_BATCH } else { 0 };
                     self.metrics.count_closed(CloseReason::Limit, registry.evict(batch.max(self.excess(&tasks))));
                 }
-                // Accept one connection over the limit, then evict an idle connection to make room.
+                () = async { tokio::time::sleep(EVICTION_RETRY).await }, if registry.is_eviction_postponed() => {
+                    self.metrics.count_closed(CloseReason::Limit, registry.evict(self.excess(&tasks)));
+                }
+                // Accept one connection over the limit, then evict another to make room.
                 (stream, port) = acceptor.next(), if self.excess(&tasks) == 0 => {
                     let connection = Arc::new(Connection::of(&stream, port));
+                    connection.is_handshaking.set(self.port.transport.tls.is_some());
                     let (this, mut stop) = (self.clone(), stop.clone());
                     let pacing = match port {
                         PortKind::Http | PortKind::Health => http_pacing.clone(),

@@ -1,6 +1,7 @@
 //! How a node's ports are secured: its certificates, their reloading, and the warnings about them.
 
 mod expiring_clients;
+mod queue_wait;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -12,11 +13,12 @@ use holdfast_service::node::{CheckKind, Warning};
 use holdfast_tls::{CHECK_INTERVAL, Certificates, NodeTls, TlsMode};
 
 pub(crate) use self::expiring_clients::ExpiringClients;
+pub(crate) use self::queue_wait::QueueWait;
 use crate::metrics::TlsMetrics;
 
 /// How many different refusals are logged within [`LOG_INTERVAL`]. All are counted.
 const LOGGED_REFUSALS_MAX: usize = 20;
-/// The same refusal is logged once within this time.
+/// The same refusal or warning is logged once within this time.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The TLS state of a node, with or without certificates.

@@ -21,6 +21,10 @@ pub(crate) struct Connection {
     pub(crate) port: PortKind,
     /// Set by a TLS handshake, with the client's certificate if it has shown one.
     pub(super) tls: OnceLock<Option<Box<AcceptedCertificate>>>,
+    /// On a node with TLS, the client has neither finished a handshake nor begun to send plain text.
+    pub(super) is_handshaking: Flag,
+    /// Its handshake is waiting for a thread.
+    pub(super) is_queued: Flag,
     /// Whether the connection carries concurrent requests, as with HTTP/2. If so, the protocol must handle `go_away`.
     pub(crate) is_multiplexed: Flag,
     /// Bytes have arrived since the last request began or ended. Without multiplexing they are an incomplete request.

@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use super::connection::{Connection, PortKind};
+use super::handshake_threads::THREADS;
 use super::{handshake, proxy};
 use crate::tls::Transport;
 
@@ -73,6 +74,7 @@ impl<P: Protocol> Port<P> {
                 return Box::pin(self.serve_tls(stream, connection, stop)).await;
             }
         }
+        connection.is_handshaking.set(false);
         self.protocol.serve(stream, connection, stop).await
     }
 
@@ -90,10 +92,11 @@ impl<P: Protocol> Port<P> {
     ) -> Ended {
         let accepted = tokio::select! {
             // Boxed, so that its memory is freed after the handshake.
-            accepted = Box::pin(handshake::accept(&self.transport, stream, connection)) => accepted,
+            accepted = Box::pin(handshake::accept(&THREADS, &self.transport, stream, connection)) => accepted,
             () = stop_requested(stop) => None,
         };
         let Some(stream) = accepted else { return Ended::Closed };
+        connection.is_handshaking.set(false);
         self.protocol.serve(stream, connection, stop).await
     }
 }

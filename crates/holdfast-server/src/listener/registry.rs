@@ -1,7 +1,7 @@
 //! Tracks open connections, and closes idle ones after a timeout or at the connection limit.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
@@ -14,6 +14,12 @@ use crate::tls::ExpiringClients;
 
 /// A new connection is not evicted for this long, so that it can send its first request.
 const GRACE: Duration = Duration::from_secs(1);
+/// The same for a handshake that waits for a thread, as every handshake does for a moment.
+const QUEUED_GRACE: Duration = Duration::from_millis(100);
+/// A node that is full of idle connections evicts them to make room for this many handshakes in progress, or for one in
+/// [`HANDSHAKES_SHARE`] of its connections if that is more.
+const HANDSHAKES_MIN: usize = 8;
+const HANDSHAKES_SHARE: usize = 32;
 /// The timeout for an incomplete request head. The sweep may add half a minute.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -26,6 +32,9 @@ struct Table {
     /// The timeout for a connection without a request. The sweep may add half a minute.
     idle_timeout: Duration,
     open: BTreeMap<u64, Tracked>,
+    /// The connections that were handshaking when they were last checked.
+    handshakes: BTreeSet<u64>,
+    is_eviction_postponed: bool,
     last: u64,
     /// The clock hand of the eviction: where its last search ended.
     hand: u64,
@@ -68,22 +77,35 @@ impl ConnectionRegistry {
         table.last += 1;
         let serial = table.last;
         let task = spawn(Registration { registry: self.clone(), serial });
+        table.handshakes.extend(connection.is_handshaking.get().then_some(serial));
         let now = Instant::now();
         let tracked =
             Tracked { connection, seen: 0, since: now, active: (0, now), go_away_requested: false, task };
         table.open.insert(serial, tracked);
     }
 
-    /// Closes up to `wanted` connections without a request, least recently used first. Returns how many it closed.
+    /// Closes up to `wanted` connections, and returns how many it closed.
+    ///
+    /// Unfinished handshakes go first, so that a storm of them does not evict a holder between its renewals. Then come
+    /// the connections without a request, least recently used first.
     pub(super) fn evict(&self, wanted: usize) -> usize {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut closed, start) = (0, table.hand);
+        let (mut closed, start) = (table.evict_handshakes(wanted), table.hand);
+        table.is_eviction_postponed = closed < wanted && table.is_busy_with_handshakes();
+        if table.is_eviction_postponed {
+            return closed;
+        }
         // The first pass gives recently used connections a second chance.
         for _ in 0..2 {
             closed += table.search(wanted - closed, (Bound::Excluded(start), Bound::Unbounded));
             closed += table.search(wanted - closed, (Bound::Unbounded, Bound::Included(start)));
         }
         closed
+    }
+
+    /// Whether the last eviction stopped at handshakes that were too new to close. It should be retried soon.
+    pub(super) fn is_eviction_postponed(&self) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_eviction_postponed
     }
 
     /// Closes connections whose certificate is revoked, expired or no longer trusted, even during a request. Records the
@@ -120,6 +142,35 @@ impl ConnectionRegistry {
 }
 
 impl Table {
+    /// Closes up to `wanted` unfinished handshakes whose grace period is over, oldest first.
+    fn evict_handshakes(&mut self, wanted: usize) -> usize {
+        let (mut closed, mut last, now) = (0, 0, Instant::now());
+        while closed < wanted
+            && let Some(&serial) = self.handshakes.range(last + 1..).next()
+        {
+            last = serial;
+            if let Entry::Occupied(tracked) = self.open.entry(serial)
+                && tracked.get().connection.is_handshaking.get()
+            {
+                let grace = if tracked.get().connection.is_queued.get() { QUEUED_GRACE } else { GRACE };
+                if now < tracked.get().since + grace {
+                    continue;
+                }
+                tracked.remove().task.abort();
+                closed += 1;
+            }
+            self.handshakes.remove(&serial);
+        }
+        closed
+    }
+
+    fn is_busy_with_handshakes(&self) -> bool {
+        let is_queued =
+            |serial| self.open.get(serial).is_some_and(|tracked| tracked.connection.is_queued.get());
+        self.handshakes.len() > HANDSHAKES_MIN.max(self.open.len() / HANDSHAKES_SHARE)
+            || self.handshakes.iter().any(is_queued)
+    }
+
     fn search(&mut self, wanted: usize, range: (Bound<u64>, Bound<u64>)) -> usize {
         let mut closed = Vec::new();
         for (serial, tracked) in self.open.range_mut(range) {
@@ -178,7 +229,9 @@ impl Tracked {
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.registry.0.lock().unwrap_or_else(PoisonError::into_inner).open.remove(&self.serial);
+        let mut table = self.registry.0.lock().unwrap_or_else(PoisonError::into_inner);
+        table.open.remove(&self.serial);
+        table.handshakes.remove(&self.serial);
     }
 }
 
@@ -197,7 +250,24 @@ mod tests {
     }
 
     fn open(registry: &ConnectionRegistry, tasks: &mut JoinSet<()>) -> Arc<Connection> {
-        let connection = Arc::default();
+        register(registry, tasks, Arc::default())
+    }
+
+    fn begin_handshake(registry: &ConnectionRegistry, tasks: &mut JoinSet<()>) -> Arc<Connection> {
+        let connection = Arc::<Connection>::default();
+        connection.is_handshaking.set(true);
+        register(registry, tasks, connection)
+    }
+
+    fn serials(registry: &ConnectionRegistry) -> Vec<u64> {
+        registry.0.lock().unwrap().open.keys().copied().collect()
+    }
+
+    fn register(
+        registry: &ConnectionRegistry,
+        tasks: &mut JoinSet<()>,
+        connection: Arc<Connection>,
+    ) -> Arc<Connection> {
         registry.register(Arc::clone(&connection), |entry| {
             tasks.spawn(async move {
                 let _entry = entry;
@@ -220,9 +290,9 @@ mod tests {
         for _ in 0..2 {
             assert!(tasks.join_next().await.unwrap().unwrap_err().is_cancelled());
         }
-        assert_eq!(registry.0.lock().unwrap().open.keys().copied().collect::<Vec<_>>(), [1, 2]);
+        assert_eq!(serials(&registry), [1, 2]);
         assert_eq!(registry.evict(2), 1, "the one with a request stays");
-        assert_eq!(registry.0.lock().unwrap().open.keys().copied().collect::<Vec<_>>(), [1]);
+        assert_eq!(serials(&registry), [1]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -232,6 +302,36 @@ mod tests {
         assert_eq!(registry.evict(1), 0);
         tokio::time::advance(GRACE).await;
         assert_eq!(registry.evict(1), 1);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_oldest_queued_handshake_is_evicted_before_any_established_connection() {
+        let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
+        begin_handshake(&registry, &mut tasks).is_handshaking.set(false);
+        tokio::time::advance(GRACE).await;
+        for is_queued in [false, true, true] {
+            begin_handshake(&registry, &mut tasks).is_queued.set(is_queued);
+        }
+        assert_eq!((registry.evict(1), registry.is_eviction_postponed()), (0, true));
+        tokio::time::advance(QUEUED_GRACE).await;
+        for left in [&[1, 2, 4][..], &[1, 2], &[2]] {
+            assert_eq!((registry.evict(1), registry.is_eviction_postponed()), (1, false));
+            assert_eq!(serials(&registry), left);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_of_stalled_handshakes_evicts_no_established_connection() {
+        let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
+        open(&registry, &mut tasks);
+        tokio::time::advance(GRACE).await;
+        for _ in 0..=HANDSHAKES_MIN {
+            begin_handshake(&registry, &mut tasks);
+        }
+        assert_eq!(registry.evict(1), 0);
+        tokio::time::advance(GRACE).await;
+        assert_eq!(registry.evict(1), 1);
+        assert_eq!(serials(&registry)[..2], [1, 3]);
     }
 
     /// Sweeps for this long. Returns how many connections timed out.

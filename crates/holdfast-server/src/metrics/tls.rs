@@ -14,6 +14,7 @@ use holdfast_service::MetricWriter;
 #[derive(Debug, Default)]
 pub(crate) struct TlsMetrics {
     certificates: Option<Certificates>,
+    pub(crate) queued: AtomicU64,
     pub(crate) completed: AtomicU64,
     pub(crate) failed: AtomicU64,
 }
@@ -45,6 +46,8 @@ impl Collector for TlsMetrics {
         let is_broken = self.certificates.as_ref().and_then(Certificates::reload_error).is_some();
         let help = "1 while the certificate directory is invalid and the previous files stay in use.";
         out.gauge("holdfast_certificate_reload_failed", help, u64::from(is_broken))?;
+        let help = "TLS handshakes of clients that are waiting for a thread.";
+        out.gauge("holdfast_tls_handshakes_queued", help, self.queued.load(Relaxed))?;
         let handshakes = [("completed", &self.completed), ("failed", &self.failed)]
             .map(|(outcome, count)| ([("outcome", outcome)], count.load(Relaxed)));
         out.counters("holdfast_tls_handshakes", "TLS handshakes at the client port.", handshakes)
