@@ -136,8 +136,20 @@ fn certificate_warning(certificates: &Certificates, now: SystemTime) -> Option<W
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
+    use holdfast_tls::{Authority, RoleNames, Subject, Validity};
+    use tempfile::TempDir;
+
     use super::*;
+
+    /// The certificates of a node with a new CA, and their directory.
+    pub(crate) fn node_tls() -> (NodeTls, TempDir) {
+        let directory = TempDir::new().unwrap();
+        let node = directory.path().join("node");
+        let ca = Authority::create(directory.path(), Validity::days(100)).unwrap();
+        ca.issue(&Subject::node("node", &[]).unwrap(), Validity::days(50), &node).unwrap();
+        (NodeTls::open(&node, TlsMode::Both, RoleNames::default()).unwrap(), directory)
+    }
 
     #[test]
     fn a_node_without_certificates_warns_if_either_port_is_not_on_loopback() {

@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 
 use holdfast_tls::rustls::ClientConnection;
-use holdfast_tls::{Authority, NodeTls, RoleNames, Subject, TlsMode, Validity};
 use test_support::{PATIENCE, eventually};
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
@@ -11,6 +10,7 @@ use tokio::task::JoinHandle;
 
 use super::*;
 use crate::listener::handshake_threads::tests::occupy;
+use crate::tls::tests::node_tls;
 
 static THREAD: LazyLock<HandshakeThreads> = LazyLock::new(|| HandshakeThreads::start(1));
 
@@ -22,11 +22,7 @@ struct Queued {
 
 impl Queued {
     async fn connect() -> (Self, TcpStream) {
-        let directory = tempfile::tempdir().unwrap();
-        let (validity, node) = (Validity::days(1), directory.path().join("node"));
-        let ca = Authority::create(directory.path(), Validity::days(2)).unwrap();
-        ca.issue(&Subject::node("node", &[]).unwrap(), validity, &node).unwrap();
-        let tls = NodeTls::open(&node, TlsMode::Only, RoleNames::default()).unwrap();
+        let (tls, _directory) = node_tls();
         let mut hello = Vec::new();
         let mut session =
             ClientConnection::new(tls.peer_client_config(), "node".try_into().unwrap()).unwrap();
