@@ -25,6 +25,9 @@ jobs:
         with:
           init-shell: none
       - run: scripts/ci/in-debian .ci/run --release --no-compose
+        env:
+          # A release keeps the fixed seed. Every other run gets new cases for the property tests.
+          PROPTEST_RNG_SEED: ${{ github.ref_type == 'tag' && '1' || github.run_id }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

@@ -10,7 +10,6 @@ use holdfast_core::{
     Batch, ClusterTime, ClusterVersion, CommandOutput, EncodedOp, LockTable, Op, Owner, SnapshotReader,
 };
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use crate::rules::values::{Item, Kind, Plain};
 use crate::tests::script::transactions::change;
@@ -99,7 +98,7 @@ fn op(number: u64, draft: Draft) -> Op {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), cases: 128, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
 
     /// Each round drafts a transaction, and proposes it or one of the two before it.
     #[test]
