@@ -42,8 +42,14 @@ impl Client {
     /// Transfers leadership to `to`, or to an automatically chosen node, and returns once the new leader is ready. Fails
     /// with `unsafe` if no reachable node can take over. The request is not retried if its outcome is unknown.
     pub async fn transfer(&self, to: Option<u64>) -> Result<Answer<Transferred>, CallError> {
-        let once =
-            RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, is_idempotent: false, ..self.policy() };
+        // A TLS connection to a frozen node must time out first, which shows that the request was never sent.
+        let timeout = RetryPolicy::TIMEOUT_MAX + RetryPolicy::FIRST_TIMEOUT;
+        let once = RetryPolicy {
+            first_timeout: timeout,
+            timeout_max: timeout,
+            is_idempotent: false,
+            ..self.policy()
+        };
         self.call_with(Request::post("/v1/cluster/transfer", &TransferRequest { to }), once).await
     }
 

@@ -84,3 +84,18 @@ async fn a_holder_keeps_the_connection_of_a_slow_handshake() {
     fake.delay_handshakes(Duration::from_secs(600));
     fake.until_seen("renew", 2).await;
 }
+
+#[tokio::test]
+async fn a_transfer_gets_past_two_nodes_that_never_finish_a_handshake() {
+    let pki = Pki::new();
+    let fake = Fake::start_tls(&pki, |_| Reply::Hang).await;
+    let frozen = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+    let [first, second] = frozen.each_ref().map(|socket| format!("https://{}", socket.local_addr().unwrap()));
+    let certificates = Certificates::open(&pki.client_directory()).unwrap();
+    let client = Client::builder().endpoints([first, second, fake.url()]).certificates(certificates);
+    let client = client.timeout(Duration::from_secs(30)).build().unwrap();
+    tokio::select! {
+        result = client.transfer(None) => panic!("{result:?}"),
+        _ = fake.until_seen("transfer", 1) => {}
+    }
+}
