@@ -91,3 +91,15 @@ fn it_does_not_wait_for_a_node_that_cannot_report_a_match() {
         assert_outcome(&[KUBERNETES], &[response], Outcome::Continues, why);
     }
 }
+
+#[test]
+fn one_failed_or_incomplete_query_does_not_decide_whether_it_waits() {
+    assert_outcome(
+        &[KUBERNETES],
+        &[String::new(), compared(r#""2":false"#)],
+        Outcome::Stops,
+        "the replicas differ",
+    );
+    let responses = ["unknown", "0.7.0"].map(|peer| status(1, &["0.9.0", peer], Some("")));
+    assert_outcome(&[KUBERNETES], &responses, Outcome::Continues, "older than 0.8.0");
+}
