@@ -89,7 +89,8 @@ spec:
             httpGet: {path: /readyz, port: client, scheme: HTTPS}
             periodSeconds: 2
             timeoutSeconds: 2
-            failureThreshold: 2
+            # While a fleet of TLS clients reconnects, a healthy node can miss a few probes.
+            failureThreshold: 4
           lifecycle:
             # Gives the Service time to route clients elsewhere before shutdown. Requires Kubernetes 1.30.
             preStop: {sleep: {seconds: 5}}
