@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use holdfast_tls::{AcceptedCertificate, Identity};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::waiting::{Waiting, WaitingConnections};
 
@@ -23,8 +24,7 @@ pub(crate) struct Connection {
     pub(super) tls: OnceLock<Option<Box<AcceptedCertificate>>>,
     /// On a node with TLS, the client has neither finished a handshake nor begun to send plain text.
     pub(super) is_handshaking: Flag,
-    /// Its handshake is waiting for a thread.
-    pub(super) is_queued: Flag,
+    queued_since: Mutex<Option<Instant>>,
     /// Whether the connection carries concurrent requests, as with HTTP/2. If so, the protocol must handle `go_away`.
     pub(crate) is_multiplexed: Flag,
     /// Bytes have arrived since the last request began or ended. Without multiplexing they are an incomplete request.
@@ -74,6 +74,15 @@ impl Connection {
 
     pub(crate) fn is_loopback(&self) -> bool {
         self.peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback())
+    }
+
+    /// Since when its handshake has been waiting for a thread, if it still is.
+    pub(super) fn queued_since(&self) -> Option<Instant> {
+        *self.queued_since.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set_queued_since(&self, since: Option<Instant>) {
+        *self.queued_since.lock().unwrap_or_else(PoisonError::into_inner) = since;
     }
 
     /// Counts a request as in flight until the guard is dropped.

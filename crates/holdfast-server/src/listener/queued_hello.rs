@@ -7,6 +7,7 @@ use std::task::{Poll, ready};
 use futures_util::FutureExt;
 use tokio::io::{Interest, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 use tokio_rustls::StartHandshake;
 
 use super::connection::Connection;
@@ -27,7 +28,7 @@ impl QueuedHello {
         connection: &Arc<Connection>,
         transport: &Transport,
     ) -> Self {
-        connection.is_queued.set(true);
+        connection.set_queued_since(Some(Instant::now()));
         Self {
             waiting: Mutex::new(Some((hello, QueueWait::begin(&transport.metrics)))),
             connection: connection.clone(),
@@ -36,7 +37,7 @@ impl QueuedHello {
 
     /// Ends the wait. Returns `None` if the client has given up.
     pub(super) fn take(&self) -> Option<StartHandshake<TcpStream>> {
-        self.connection.is_queued.set(false);
+        self.connection.set_queued_since(None);
         let (hello, _wait) = self.waiting.lock().unwrap_or_else(PoisonError::into_inner).take()?;
         let readiness = hello.io.ready(Interest::READABLE).now_or_never();
         readiness.is_none_or(|ready| ready.is_ok_and(|ready| !ready.is_read_closed())).then_some(hello)

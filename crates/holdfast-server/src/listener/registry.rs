@@ -20,6 +20,8 @@ const QUEUED_GRACE: Duration = Duration::from_millis(100);
 /// [`HANDSHAKES_SHARE`] of its connections if that is more.
 const HANDSHAKES_MIN: usize = 8;
 const HANDSHAKES_SHARE: usize = 32;
+/// A connection that is idle for this long is evicted even before a handshake. If it has a lease, that lease is long.
+const LONG_IDLE: Duration = Duration::from_secs(60);
 /// The timeout for an incomplete request head. The sweep may add half a minute.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -34,6 +36,8 @@ struct Table {
     open: BTreeMap<u64, Tracked>,
     /// The connections that were handshaking when they were last checked.
     handshakes: BTreeSet<u64>,
+    /// The connections that the sweep found idle for [`LONG_IDLE`].
+    long_idle: BTreeSet<u64>,
     is_eviction_postponed: bool,
     last: u64,
     /// The clock hand of the eviction: where its last search ended.
@@ -86,11 +90,12 @@ impl ConnectionRegistry {
 
     /// Closes up to `wanted` connections, and returns how many it closed.
     ///
-    /// Unfinished handshakes go first, so that a storm of them does not evict a holder between its renewals. Then come
-    /// the connections without a request, least recently used first.
+    /// Long-idle connections go first. Unfinished handshakes are next, so that a storm of them does not evict a holder
+    /// between its renewals. Then come the other connections without a request, least recently used first.
     pub(super) fn evict(&self, wanted: usize) -> usize {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (mut closed, start) = (table.evict_handshakes(wanted), table.hand);
+        let (mut closed, start) = (table.evict_long_idle(wanted), table.hand);
+        closed += table.evict_handshakes(wanted - closed);
         table.is_eviction_postponed = closed < wanted && table.is_busy_with_handshakes();
         if table.is_eviction_postponed {
             return closed;
@@ -142,6 +147,21 @@ impl ConnectionRegistry {
 }
 
 impl Table {
+    fn evict_long_idle(&mut self, wanted: usize) -> usize {
+        let mut closed = 0;
+        while closed < wanted
+            && let Some(serial) = self.long_idle.pop_first()
+        {
+            if let Entry::Occupied(tracked) = self.open.entry(serial)
+                && tracked.get().is_long_idle()
+            {
+                tracked.remove().task.abort();
+                closed += 1;
+            }
+        }
+        closed
+    }
+
     /// Closes up to `wanted` unfinished handshakes whose grace period is over, oldest first.
     fn evict_handshakes(&mut self, wanted: usize) -> usize {
         let (mut closed, mut last, now) = (0, 0, Instant::now());
@@ -152,8 +172,8 @@ impl Table {
             if let Entry::Occupied(tracked) = self.open.entry(serial)
                 && tracked.get().connection.is_handshaking.get()
             {
-                let grace = if tracked.get().connection.is_queued.get() { QUEUED_GRACE } else { GRACE };
-                if now < tracked.get().since + grace {
+                let Tracked { connection, since, .. } = tracked.get();
+                if now < connection.queued_since().map_or(*since + GRACE, |queued| queued + QUEUED_GRACE) {
                     continue;
                 }
                 tracked.remove().task.abort();
@@ -166,7 +186,7 @@ impl Table {
 
     fn is_busy_with_handshakes(&self) -> bool {
         let is_queued =
-            |serial| self.open.get(serial).is_some_and(|tracked| tracked.connection.is_queued.get());
+            |serial| self.open.get(serial).is_some_and(|tracked| tracked.connection.queued_since().is_some());
         self.handshakes.len() > HANDSHAKES_MIN.max(self.open.len() / HANDSHAKES_SHARE)
             || self.handshakes.iter().any(is_queued)
     }
@@ -201,6 +221,7 @@ impl Table {
         self.sweep.0 = serial;
         let Entry::Occupied(mut tracked) = self.open.entry(serial) else { return false };
         let is_idle = tracked.get_mut().has_timed_out(self.idle_timeout);
+        self.long_idle.extend(tracked.get().is_long_idle().then_some(serial));
         if is_idle && !tracked.get_mut().request_go_away() {
             tracked.remove().task.abort();
         }
@@ -209,6 +230,11 @@ impl Table {
 }
 
 impl Tracked {
+    fn is_long_idle(&self) -> bool {
+        let (activity, since) = self.active;
+        activity == self.connection.activity() && !self.connection.is_busy() && since.elapsed() >= LONG_IDLE
+    }
+
     /// Asks a multiplexed connection, once, to close gracefully. Returns false if the task must be aborted instead.
     fn request_go_away(&mut self) -> bool {
         self.active.1 = Instant::now();
@@ -232,6 +258,7 @@ impl Drop for Registration {
         let mut table = self.registry.0.lock().unwrap_or_else(PoisonError::into_inner);
         table.open.remove(&self.serial);
         table.handshakes.remove(&self.serial);
+        table.long_idle.remove(&self.serial);
     }
 }
 
@@ -310,7 +337,7 @@ mod tests {
         begin_handshake(&registry, &mut tasks).is_handshaking.set(false);
         tokio::time::advance(GRACE).await;
         for is_queued in [false, true, true] {
-            begin_handshake(&registry, &mut tasks).is_queued.set(is_queued);
+            begin_handshake(&registry, &mut tasks).set_queued_since(is_queued.then(Instant::now));
         }
         assert_eq!((registry.evict(1), registry.is_eviction_postponed()), (0, true));
         tokio::time::advance(QUEUED_GRACE).await;
@@ -332,6 +359,27 @@ mod tests {
         tokio::time::advance(GRACE).await;
         assert_eq!(registry.evict(1), 1);
         assert_eq!(serials(&registry)[..2], [1, 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_late_hello_gets_its_grace_period_in_the_queue() {
+        let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
+        let connection = begin_handshake(&registry, &mut tasks);
+        tokio::time::advance(2 * QUEUED_GRACE).await;
+        connection.set_queued_since(Some(Instant::now()));
+        assert_eq!(registry.evict(1), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_idle_connection_is_evicted_before_a_handshake_unless_it_is_used_again() {
+        let (registry, mut tasks) = (ConnectionRegistry::default(), JoinSet::new());
+        let [used, _forgotten] = [(); 2].map(|()| open(&registry, &mut tasks));
+        closed_within(&registry, 2 * LONG_IDLE).await;
+        drop(used.begin());
+        begin_handshake(&registry, &mut tasks).set_queued_since(Some(Instant::now()));
+        tokio::time::advance(GRACE).await;
+        assert_eq!((registry.evict(1), serials(&registry)), (1, vec![1, 3]));
+        assert_eq!((registry.evict(1), serials(&registry)), (1, vec![1]));
     }
 
     /// Sweeps for this long. Returns how many connections timed out.
