@@ -28,9 +28,9 @@ use crate::runtime::overload::Overload;
 const QUEUE_LEN_MAX: usize = 65_536;
 /// The timeout of one round. A follower responds only after its current fsync has finished.
 const ROUND_TIMEOUT: Duration = Duration::from_millis(700);
-/// The timeout of a follower's request to the leader. Between distant sites, it can take three round trips: its own, the
-/// heartbeat that is in flight, and the next one.
-const REMOTE_ROUND_TIMEOUT: Duration = Duration::from_millis(1_100);
+/// The timeout of a follower's request to the leader. Between distant sites, it often takes four round trips: its own, the
+/// rest of the leader's current round, and two heartbeats for the next round.
+const REMOTE_ROUND_TIMEOUT: Duration = Duration::from_millis(1_400);
 const NO_LEADER_TIMEOUT: Duration = Duration::from_millis(2_000);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
