@@ -21,6 +21,8 @@ pub(crate) struct JobState {
     group_state: &'static AtomicU64,
     /// Not zero once the watchdog has begun to stop the job.
     watchdog_stop: &'static AtomicU64,
+    /// Not zero once the watchdog is about to send SIGKILL.
+    watchdog_kill: &'static AtomicU64,
     /// `None` if only the group can be supervised.
     descendants: Option<Descendants>,
 }
@@ -56,8 +58,14 @@ pub(crate) enum Recipients {
 
 impl JobState {
     pub(crate) fn new(descendants: Option<Descendants>) -> io::Result<Self> {
-        let words = system::shared_words(3)?;
-        Ok(Self { stage: &words[0], group_state: &words[1], watchdog_stop: &words[2], descendants })
+        let words = system::shared_words(4)?;
+        Ok(Self {
+            stage: &words[0],
+            group_state: &words[1],
+            watchdog_stop: &words[2],
+            watchdog_kill: &words[3],
+            descendants,
+        })
     }
 
     /// Records that a child of this process is not part of the job.
@@ -97,6 +105,15 @@ impl Job<'_> {
 
     pub(crate) fn is_stopped_by_watchdog(self) -> bool {
         self.state.watchdog_stop.load(SeqCst) != 0
+    }
+
+    /// Must be called before the watchdog's SIGKILL, so that the supervisor knows that a scan may be incomplete.
+    pub(crate) fn mark_killed_by_watchdog(self) {
+        self.state.watchdog_kill.store(1, SeqCst);
+    }
+
+    pub(crate) fn is_killed_by_watchdog(self) -> bool {
+        self.state.watchdog_kill.load(SeqCst) != 0
     }
 
     /// Sends a signal that does not begin a stop. Signal 0 only tests the permission.

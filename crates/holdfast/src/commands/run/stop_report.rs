@@ -23,9 +23,15 @@ pub(crate) struct StopReport {
 impl StopReport {
     /// Must be called before the signals. Other users' processes are left to [`Survivors`](super::survivors::Survivors).
     pub(crate) fn scan(&mut self, job: Job<'_>) {
-        self.running = running(job);
-        self.running.retain(|process| system::may_signal(process.pid));
-        self.running.sort_by_key(Process::start_order);
+        let mut found = running(job);
+        found.retain(|process| system::may_signal(process.pid));
+        // If the watchdog has killed processes before this scan reached them, only the previous scan has their names.
+        if job.is_killed_by_watchdog() {
+            found.append(&mut self.running);
+        }
+        found.sort_by_key(Process::start_order);
+        found.dedup_by_key(|process| process.start_order());
+        self.running = found;
     }
 
     /// Reports the orphans that have had SIGTERM. An orphan may be a wrapper such as `sudo`, so its descendants are
@@ -78,5 +84,60 @@ fn list(processes: &[Process]) -> String {
         0 => "the rest of its process group".to_owned(),
         1..=LISTED_MAX => names,
         len => format!("{names} and {} more", len - LISTED_MAX),
+    }
+}
+
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod tests {
+    use std::os::unix::process::CommandExt;
+    use std::process::{Child, Command, Stdio};
+
+    use super::*;
+    use crate::commands::run::descendants::{Descendants, OtherChildren};
+    use crate::commands::run::job::JobState;
+    use crate::commands::run::watchdog;
+
+    /// The number of processes that would be reported as killed after `steps` and one more scan. The job is a single
+    /// process, which runs until it is killed or awaited.
+    fn listed_after(steps: impl FnOnce(&mut StopReport, Job<'_>, &mut Child)) -> usize {
+        let state = JobState::new(Descendants::new("unused".to_owned(), OtherChildren::None)).unwrap();
+        let mut child = Command::new("cat").stdin(Stdio::piped()).process_group(0).spawn().unwrap();
+        let job = state.job(child.id().try_into().unwrap());
+        job.mark_succeeded(); // Limits the job to its group, which spares the children of other tests.
+        let mut report = StopReport::default();
+        steps(&mut report, job, &mut child);
+        report.scan(job);
+        child.wait().unwrap();
+        report.running.len()
+    }
+
+    #[test]
+    fn a_late_scan_keeps_the_processes_that_the_watchdog_has_killed() {
+        let listed = listed_after(|report, job, child| {
+            report.scan(job);
+            watchdog::kill(job);
+            child.wait().unwrap();
+        });
+        assert_eq!(listed, 1);
+    }
+
+    #[test]
+    fn late_scans_add_a_new_process_once() {
+        let listed = listed_after(|report, job, _| {
+            job.mark_killed_by_watchdog();
+            report.scan(job);
+        });
+        assert_eq!(listed, 1);
+    }
+
+    #[test]
+    fn a_process_that_exits_before_the_watchdog_kills_it_is_not_listed() {
+        let listed = listed_after(|report, job, child| {
+            report.scan(job);
+            job.mark_stopped_by_watchdog();
+            child.wait().unwrap();
+        });
+        assert_eq!(listed, 0);
     }
 }

@@ -124,8 +124,10 @@ fn terminate(job: Job<'_>) {
 }
 
 /// Kills the job. Returns how long to wait before trying again, or `None` if the job is gone.
-fn kill(job: Job<'_>) -> Option<Duration> {
-    take_over(job);
+pub(super) fn kill(job: Job<'_>) -> Option<Duration> {
+    if take_over(job) {
+        job.mark_killed_by_watchdog();
+    }
     let mut pause = SLICE;
     job.kill(|_, delivery| {
         if delivery != Delivery::Forbidden {
