@@ -2,7 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use test_support::let_pass;
+
 use crate::fake::{Fake, Reply, agree, problem};
+use crate::jobs::Jobs;
 use crate::processes::{Notes, agreeing, lock, signal, status, until_gone};
 
 const TTL: Duration = Duration::from_secs(3);
@@ -95,4 +98,17 @@ async fn a_stopped_process_group_is_resumed_so_that_it_can_handle_sigterm() {
     signal(notes.pid("pid").await, libc::SIGSTOP);
     signal(child.id().unwrap(), libc::SIGTERM);
     assert_eq!(status(child).await, 8);
+}
+
+#[tokio::test]
+async fn a_supervisor_that_resumes_after_the_lease_reports_the_loss_once() {
+    let jobs = Jobs::with_lease(3_000, None).await;
+    let child = jobs.lock(&["--ttl", "3s"], "echo $$ > @pid; exec sleep 300").spawn().unwrap();
+    let worker = jobs.notes.pid("pid").await;
+    signal(child.id().unwrap(), libc::SIGSTOP);
+    let_pass(TTL).await; // The lease must run out.
+    until_gone(worker).await;
+    signal(child.id().unwrap(), libc::SIGCONT);
+    assert_eq!(status(child).await, 76);
+    assert_eq!(jobs.stderr().matches("the lock is lost").count(), 1, "{}", jobs.stderr());
 }

@@ -187,6 +187,14 @@ impl<'a> Supervision<'a> {
 
     fn finish(self, status: ExitStatus) -> Ended {
         let lost = self.phase.cause() == Some(Cause::Lease) || self.is_late();
+        // The job was gone before the loss was noticed, for example because this process was suspended.
+        if lost && self.phase.cause() != Some(Cause::Lease) {
+            match self.guard.state() {
+                LeaseState::Held { deadline } => note(self.why_lease_ends(deadline)),
+                LeaseState::Lost(reason) => note(&format!("the lock is lost ({reason})")),
+                LeaseState::Released => {}
+            }
+        }
         if self.job.is_stopped_by_watchdog() && self.is_late() && matches!(self.phase, Phase::Stopping { .. })
         {
             self.stop_report.report_killed(); // The watchdog's SIGKILL came before ours.
