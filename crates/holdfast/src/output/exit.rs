@@ -166,7 +166,8 @@ pub(crate) fn deadlock(cycle: &[String]) -> String {
 
 /// Prints a message to standard error, and ignores a failed write.
 pub(crate) fn note(text: &str) {
-    let _ = writeln!(std::io::stderr(), "holdfast: {text}");
+    // Standard error is unbuffered, so with `writeln!`, a job's output could land in the middle of the line.
+    let _ = std::io::stderr().write_all(format!("holdfast: {text}\n").as_bytes());
 }
 
 fn refusal_status(refusal: &Refusal) -> u8 {

@@ -1,5 +1,7 @@
 //! `holdfast lock`: a command whose lease cannot be renewed exits before the lease expires.
 
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixDatagram;
 use std::time::{Duration, Instant};
 
 use test_support::let_pass;
@@ -111,4 +113,20 @@ async fn a_supervisor_that_resumes_after_the_lease_reports_the_loss_once() {
     signal(child.id().unwrap(), libc::SIGCONT);
     assert_eq!(status(child).await, 76);
     assert_eq!(jobs.stderr().matches("the lock is lost").count(), 1, "{}", jobs.stderr());
+}
+
+#[tokio::test]
+async fn a_message_is_one_write_so_that_the_output_of_the_job_cannot_split_it() {
+    let fake = Fake::start(|seen| {
+        if seen.action == "release" { problem(409, "lease_forced") } else { agree(seen, 60_000) }
+    })
+    .await;
+    // Each write becomes one datagram.
+    let (reader, writer) = UnixDatagram::pair().unwrap();
+    status(lock(&fake, &[], "true").stderr(OwnedFd::from(writer)).spawn().unwrap()).await;
+    reader.set_nonblocking(true).unwrap();
+    let mut bytes = [0; 1024];
+    let len = reader.recv(&mut bytes).unwrap();
+    let first = String::from_utf8_lossy(&bytes[..len]);
+    assert!(first.starts_with("holdfast: the lock was lost") && first.ends_with('\n'), "{first:?}");
 }
