@@ -23,9 +23,10 @@ pub(crate) fn line(text: &str) -> Result<(), Failure> {
     bytes_and_newline(text.as_bytes())
 }
 
-/// Writes one line of text on standard error, where standard output has something else.
+/// Writes one line of text to standard error.
 pub(crate) fn line_on_stderr(text: &str) -> Result<(), Failure> {
-    let written = writeln!(std::io::stderr(), "{text}");
+    // Standard error is unbuffered, so with `writeln!`, another process's output could land in the middle of the line.
+    let written = std::io::stderr().write_all(format!("{text}\n").as_bytes());
     written.map_err(|error| Failure::other(format!("cannot write to standard error: {error}")))
 }
 

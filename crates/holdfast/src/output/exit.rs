@@ -1,14 +1,13 @@
 //! How the program ends: its exit statuses, and the messages that go with them.
 
 use std::fmt;
-use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use holdfast_api::latest::ErrorCode;
 use holdfast_client::{AlreadyDone, CallError, Refusal, Unanswered};
 
-use super::{duration, outage};
+use super::{duration, line_on_stderr, outage};
 
 /// Something went wrong that has no status of its own.
 pub(crate) const OTHER: u8 = 1;
@@ -82,7 +81,7 @@ impl Failure {
     /// Prints the message to standard error. If that fails, the exit status has to be enough.
     pub(crate) fn print(&self) {
         if !self.message.is_empty() {
-            let _ = writeln!(std::io::stderr(), "holdfast: {}", self.message);
+            note(&self.message);
         }
     }
 
@@ -166,8 +165,7 @@ pub(crate) fn deadlock(cycle: &[String]) -> String {
 
 /// Prints a message to standard error, and ignores a failed write.
 pub(crate) fn note(text: &str) {
-    // Standard error is unbuffered, so with `writeln!`, a job's output could land in the middle of the line.
-    let _ = std::io::stderr().write_all(format!("holdfast: {text}\n").as_bytes());
+    let _ = line_on_stderr(&format!("holdfast: {text}"));
 }
 
 fn refusal_status(refusal: &Refusal) -> u8 {

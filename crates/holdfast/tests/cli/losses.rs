@@ -116,17 +116,23 @@ async fn a_supervisor_that_resumes_after_the_lease_reports_the_loss_once() {
 }
 
 #[tokio::test]
-async fn a_message_is_one_write_so_that_the_output_of_the_job_cannot_split_it() {
-    let fake = Fake::start(|seen| {
-        if seen.action == "release" { problem(409, "lease_forced") } else { agree(seen, 60_000) }
-    })
-    .await;
-    // Each write becomes one datagram.
-    let (reader, writer) = UnixDatagram::pair().unwrap();
-    status(lock(&fake, &[], "true").stderr(OwnedFd::from(writer)).spawn().unwrap()).await;
-    reader.set_nonblocking(true).unwrap();
-    let mut bytes = [0; 1024];
-    let len = reader.recv(&mut bytes).unwrap();
-    let first = String::from_utf8_lossy(&bytes[..len]);
-    assert!(first.starts_with("holdfast: the lock was lost") && first.ends_with('\n'), "{first:?}");
+async fn a_message_is_one_write_so_that_other_output_cannot_split_it() {
+    for (action, code, expected) in [("release", "lease_forced", 76), ("acquire", "held", 75)] {
+        let fake = Fake::start(
+            move |seen| {
+                if seen.action == action { problem(409, code) } else { agree(seen, 60_000) }
+            },
+        )
+        .await;
+        // Each write becomes one datagram.
+        let (reader, writer) = UnixDatagram::pair().unwrap();
+        let child = lock(&fake, &["--no-wait"], "true").stderr(OwnedFd::from(writer)).spawn().unwrap();
+        assert_eq!(status(child).await, expected);
+        reader.set_nonblocking(true).unwrap();
+        let mut bytes = [0; 1024];
+        let len = reader.recv(&mut bytes).unwrap();
+        let first = String::from_utf8_lossy(&bytes[..len]);
+        let start = if action == "release" { "holdfast: the lock was lost" } else { "holdfast: " };
+        assert!(first.starts_with(start) && first.ends_with('\n'), "{action}: {first:?}");
+    }
 }

@@ -1,6 +1,6 @@
 //! `holdfast dev`: a whole cluster in this process.
 
-use std::io::{ErrorKind, Write};
+use std::io::ErrorKind;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -144,7 +144,7 @@ fn shell_word(text: &str) -> String {
 
 /// Prints to stderr and ignores a failed write.
 fn say(what: &str) {
-    let _ = writeln!(std::io::stderr(), "{what}");
+    let _ = output::line_on_stderr(what);
 }
 
 fn explain(error: ServeError) -> Failure {
