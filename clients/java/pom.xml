@@ -113,7 +113,7 @@
 
   <profiles>
     <profile>
-      <!-- The tests and the benchmark, which start real nodes. -->
+      <!-- The tests, which start real nodes. -->
       <id>tests</id>
       <modules>
         <module>tests</module>

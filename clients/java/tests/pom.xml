@@ -7,7 +7,7 @@
     <version>0.10.0</version>
   </parent>
   <artifactId>holdfast-tests</artifactId>
-  <description>Tests of the packaged jars, the conformance driver and the benchmark</description>
+  <description>Tests of the packaged jars, and the conformance driver</description>
 
   <properties>
     <tested-boot.version>${spring-boot.version}</tested-boot.version>
@@ -121,31 +121,6 @@
       <groupId>com.google.code.gson</groupId>
       <artifactId>gson</artifactId>
       <version>2.15.0</version>
-      <scope>test</scope>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.curator</groupId>
-      <artifactId>curator-recipes</artifactId>
-      <version>5.9.0</version>
-      <scope>test</scope>
-    </dependency>
-    <dependency>
-      <groupId>org.apache.zookeeper</groupId>
-      <artifactId>zookeeper</artifactId>
-      <version>3.9.6</version>
-      <scope>test</scope>
-    </dependency>
-    <!-- ZooKeeper's server needs these two. -->
-    <dependency>
-      <groupId>io.dropwizard.metrics</groupId>
-      <artifactId>metrics-core</artifactId>
-      <version>4.1.12.1</version>
-      <scope>test</scope>
-    </dependency>
-    <dependency>
-      <groupId>org.xerial.snappy</groupId>
-      <artifactId>snappy-java</artifactId>
-      <version>1.1.10.5</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
