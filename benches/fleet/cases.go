@@ -7,16 +7,21 @@ import (
 )
 
 type benchCase struct {
-	name     string
-	group    string
-	security security
-	run      func(*cluster, options) (result, error)
-	about    string
+	name  string
+	group string
+	setup setup
+	run   func(*cluster, options) (result, error)
+	about string
 }
 
 const (
 	storms   = "storms"
 	watchers = "watchers"
+)
+
+var (
+	forwardedLoad = load{viaFollowers: true}
+	redisLoad     = load{pipeline: 1}
 )
 
 // The first case measures the cost of a connection, which the other storms depend on.
@@ -38,7 +43,17 @@ var cases = []benchCase{
 	{"silent-http1-tls", watchers, mutualTLS, silentWatchers{httpVersion: 1}.run, "the same with TLS"},
 	{"silent-http2", watchers, plaintext, silentWatchers{httpVersion: 2}.run, "the same with HTTP/2"},
 	{"silent-http2-tls", watchers, mutualTLS, silentWatchers{httpVersion: 2}.run, "the same with HTTP/2 and TLS"},
-	{"burst", watchers, plaintext, measureBurst, "renewal latency while 3,000 watchers read the revocation of 3,000 locks"},
+	{"burst", watchers, plaintext, burst{}.run, "renewal latency while 3,000 watchers read the revocation of 3,000 locks"},
+	{"burst-http", watchers, plaintext, burst{load{clients: 256}}.run, "the same beside 256 busy HTTP clients"},
+	{"burst-redis", watchers, plaintext, burst{load{clients: 64, pipeline: 16}}.run, "the same beside 64 Redis clients with pipelines of 16"},
+	{"busy", watchers, slowElections, busyWatchers{}.run, "an election observer's delay while 1,000 busy clients watch their locks"},
+	{"busy-forwarded", watchers, slowElections, busyWatchers{load: forwardedLoad}.run, "the same with requests sent to the followers"},
+	{"busy-redis", watchers, slowElections, busyWatchers{load: redisLoad}.run, "the same with Redis commands"},
+	{"all-locks", watchers, slowElections, busyWatchers{ofAllLocks: 10}.run, "busy, and the events that ten watchers of all locks lose"},
+	{"all-locks-forwarded", watchers, slowElections, busyWatchers{forwardedLoad, 10}.run, "the same with requests sent to the followers"},
+	{"all-locks-redis", watchers, slowElections, busyWatchers{redisLoad, 10}.run, "the same with Redis commands"},
+	{"catch-up", watchers, slowElections, measureCatchUp, "recovery of 6,000 watchers at a follower that freezes for 5 s"},
+	{"resume", watchers, singleNode, measureResume, "the CPU time to resume a watch from 24,000 unrelated events ago"},
 	{"subscribers", watchers, plaintext, measureSubscribers, "memory of 3,000 silent Redis subscribers during 6,000 messages"},
 }
 

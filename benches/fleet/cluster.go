@@ -10,24 +10,34 @@ import (
 	"syscall"
 )
 
-type security int
+// A setup describes the cluster of a case.
+type setup struct {
+	size    int
+	usesTLS bool
+	flags   []string
+}
 
-const (
-	plaintext security = iota
-	mutualTLS
+var (
+	plaintext  = setup{size: 3}
+	mutualTLS  = setup{size: 3, usesTLS: true}
+	singleNode = setup{size: 1}
+	// slowElections keeps an overloaded leader in office, so that a case measures its watchers instead of a failover.
+	slowElections = setup{size: 3, flags: []string{"--election-timeout", "3s"}}
 )
 
 type cluster struct {
-	options  options
-	security security
-	nodes    []*node     // In the order of the clients' endpoints. The first one starts as the leader.
-	tls      *tls.Config // For the clients. It is nil without TLS.
+	options options
+	setup   setup
+	nodes   []*node     // In the order of the clients' endpoints. The first one starts as the leader.
+	tls     *tls.Config // For the clients. It is nil without TLS.
 }
 
-func newCluster(o options, s security) *cluster {
-	c := &cluster{options: o, security: s, nodes: []*node{{id: 1}, {id: 2}, {id: 3}}}
+func newCluster(o options, s setup) *cluster {
+	c := &cluster{options: o, setup: s}
 	var members []string
-	for _, n := range c.nodes {
+	for i := range s.size {
+		n := &node{id: i + 1}
+		c.nodes = append(c.nodes, n)
 		members = append(members, fmt.Sprintf("%d=%s", n.id, n.address(localHost, peerPort)))
 	}
 	for _, n := range c.nodes {
@@ -39,7 +49,8 @@ func newCluster(o options, s security) *cluster {
 			"--redis-listen", n.address("0.0.0.0", redisPort), "--health-listen", n.address(localHost, healthPort),
 			"--log-level", o.LogLevel,
 		}
-		if s == mutualTLS {
+		n.args = append(n.args, s.flags...)
+		if s.usesTLS {
 			n.args = append(n.args, "--certs", c.path(n.name()))
 		}
 	}
@@ -47,7 +58,7 @@ func newCluster(o options, s security) *cluster {
 }
 
 func (c *cluster) start() error {
-	if c.security == mutualTLS {
+	if c.setup.usesTLS {
 		if err := c.createCertificates(); err != nil {
 			return err
 		}
@@ -79,7 +90,7 @@ func (c *cluster) path(names ...string) string {
 }
 
 func (c *cluster) url(n *node, host string) string {
-	if c.security == mutualTLS {
+	if c.setup.usesTLS {
 		return "https://" + n.address(host, clientPort)
 	}
 	return "http://" + n.address(host, clientPort)

@@ -1,5 +1,5 @@
 // Command bench-fleet measures a cluster with thousands of clients: reconnection storms, and watchers that are idle,
-// silent or busy. Run it with `scripts/bench fleet`. The method is described in docs/reference/performance.md.
+// silent or busy. Run it with `scripts/bench fleet`. The method is described in README.md.
 //
 // Each case runs in a child process with its own network namespace and cluster. A case therefore does not close its
 // clients or undo its network faults, and cannot affect the next one. The child sends its results back as JSON.
@@ -113,7 +113,7 @@ func caseMain(name, encodedOptions string) error {
 		return err
 	}
 	c := cases[slices.IndexFunc(cases, func(c benchCase) bool { return c.name == name })]
-	cluster := newCluster(o, c.security)
+	cluster := newCluster(o, c.setup)
 	defer cluster.close()
 	if err := cluster.start(); err != nil {
 		return fmt.Errorf("%s: cannot start the cluster: %w", name, err)

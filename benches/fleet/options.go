@@ -11,7 +11,7 @@ import (
 
 const usage = `usage: scripts/bench fleet [OPTION...] [CASE...]
 
-Measures reconnection storms and watchers, each on a new three-node cluster in its own network namespace. Needs Go, Python,
+Measures reconnection storms and watchers, each on a new cluster in its own network namespace. Needs Go, Python,
 ip, nft, two idle cores, and root or user namespaces. The exit status is 1 if a case could not be measured.
 
   --clients N                the size of the fleet (default: 840 if a connection costs 1.7 ms, and more if it costs less)
@@ -91,7 +91,7 @@ func printUsage() {
 		if i == 0 || c.group != cases[i-1].group {
 			fmt.Printf("\n%s\n", c.group)
 		}
-		fmt.Printf("  %-18s%s\n", c.name, c.about)
+		fmt.Printf("  %-21s%s\n", c.name, c.about)
 	}
 }
 

@@ -1,27 +1,23 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
-	"errors"
 	"fmt"
-	"strconv"
-	"sync"
 	"time"
 )
 
 const (
 	burstOwner = "dead-host"
-	burstPath  = "/v1/events?prefix=watched-"
 	// Events that have not arrived after burstTimeout count as missed.
 	burstTimeout = 90 * time.Second
+	// burstLoadPeriod ends the load early, because the burst could take minutes beside it.
+	burstLoadPeriod = 8 * time.Second
 )
 
-var errOutOfOrder = errors.New("the stream was reset, or skipped or repeated an event")
+// A burst revokes many locks in one command, while many watchers at the leader read the events. Its load may be empty.
+type burst struct{ load load }
 
-// measureBurst revokes many locks in one command, while many watchers at the leader read the events.
-func measureBurst(c *cluster, o options) (result, error) {
-	readers, locks := make([]eventReader, o.watcherCount(3000)), scaled(o, 3000)
+func (b burst) run(c *cluster, o options) (result, error) {
+	count, locks := o.watcherCount(3000), scaled(o, 3000)
 	if err := acquireWatchedLocks(c, locks); err != nil {
 		return result{}, err
 	}
@@ -29,45 +25,54 @@ func measureBurst(c *cluster, o options) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	deadline := time.Now().Add(burstTimeout)
-	if err := forEach(len(readers), 16, func(i int) error { return readers[i].open(c, deadline) }); err != nil {
+	// Renewals cause no events, which would push the burst out of the node's history and end it with resets.
+	b.load.clients, b.load.onlyRenews = scaled(o, b.load.clients), true
+	clients, err := b.load.connect(c)
+	if err != nil {
 		return result{}, err
 	}
-	var reading sync.WaitGroup
-	for i := range readers {
-		reading.Go(func() { readers[i].follow(c, locks, deadline) })
+	readers, err := startReaders(c.nodes[0], count, func(int) *eventReader {
+		return &eventReader{query: "prefix=watched-", kinds: []string{"forced"}, seesAll: true, bufferBytes: 32 * kib}
+	})
+	if err != nil {
+		return result{}, err
 	}
 	before, err := c.counters()
 	if err != nil {
 		return result{}, err
 	}
 	generator, began := monitorCore(o.GeneratorCore), time.Now()
-	var seconds float64
-	renewals, err := renewer.during(func() error {
-		err := runCommand(o.Binary, "force-release-all", burstOwner,
-			"--reason", "benchmark", "--by", "bench", "--timeout", "1m", "--endpoints", c.url(c.nodes[0], localHost))
-		if err == nil {
-			reading.Wait()
+	var seconds, rate float64
+	renewals, err := renewer.during(func() (err error) {
+		rate, err = clients.runBeside(scaled(o, burstLoadPeriod), func() error {
+			err := runCommand(o.Binary, "force-release-all", burstOwner,
+				"--reason", "benchmark", "--by", "bench", "--timeout", "1m", "--endpoints", c.url(c.nodes[0], localHost))
+			for err == nil && readers.incomplete(func(int) int { return locks }) > 0 && time.Since(began) < burstTimeout {
+				time.Sleep(pollInterval / 2)
+			}
 			seconds = time.Since(began).Seconds()
-		}
+			return err
+		})
 		return err
 	})
 	if err != nil {
 		return result{}, err
 	}
-	after, err := c.counters()
-	var delivered, resumed int
-	for _, r := range readers {
-		delivered, resumed = delivered+r.delivered, resumed+r.resumed
+	total, err := readers.stop()
+	if err != nil {
+		return result{}, err
 	}
+	after, err := c.counters()
 	return oneRow("A burst of events",
-		text("Watchers", "%d", len(readers)),
+		text("Watchers", "%d", count),
 		text("Locks", "%d", locks),
+		text("Load (requests/s)", "%.0f", rate),
 		text("Duration (s)", "%.1f", seconds),
-		text("Events delivered/s", "%.0f", float64(delivered)/seconds),
-		text("Events missed", "%d", len(readers)*locks-delivered),
-		text("Streams resumed", "%d", resumed),
-		text("Renewals completed", "%d (%.0f/s)", renewals.Completed, float64(renewals.Completed)/seconds),
+		text("Events delivered/s", "%.0f", float64(total.delivered)/seconds),
+		text("Events missed", "%d", count*locks-total.delivered),
+		text("Resets", "%d", total.resets),
+		text("Streams resumed", "%d", total.resumed),
+		text("Renewals completed", "%d (%.0f/s)", renewals.Completed, float64(renewals.Completed)/max(seconds, clients.seconds)),
 		text("Slowest renewal (ms)", "%.0f", milliseconds(renewals.Slowest)),
 		text("Elections", "%d", after.term-before.term),
 		generator(),
@@ -85,78 +90,4 @@ func acquireWatchedLocks(c *cluster, count int) error {
 			return err
 		})
 	})
-}
-
-// An eventReader checks that a stream's ids are consecutive, as they must be while no other lock has events. It does
-// not parse the events' JSON, so that it is faster than the node.
-type eventReader struct {
-	conn      *conn
-	lines     *bufio.Reader
-	position  int // The id of the last event, or zero before the first connection.
-	delivered int
-	resumed   int
-}
-
-func (r *eventReader) open(c *cluster, deadline time.Time) (err error) {
-	if r.conn != nil {
-		_ = r.conn.Close()
-	}
-	if r.conn, err = c.dialLeader(clientPort); err != nil {
-		return err
-	}
-	if err := r.conn.SetDeadline(deadline); err != nil {
-		return err
-	}
-	r.conn.reader = bufio.NewReaderSize(r.conn.Conn, 32*kib)
-	path := burstPath
-	if r.position > 0 {
-		path += fmt.Sprint("&since=", r.position)
-	}
-	response, err := r.conn.get(path)
-	if err != nil {
-		return err
-	}
-	r.lines = bufio.NewReader(response.Body)
-	if r.position == 0 {
-		r.position, err = strconv.Atoi(response.Header.Get("Holdfast-Seq"))
-	}
-	return err
-}
-
-// follow reads count events, and resumes the stream if the node ends it. It gives up at the first gap.
-func (r *eventReader) follow(c *cluster, count int, deadline time.Time) {
-	err := r.read(count)
-	for err != nil && !errors.Is(err, errOutOfOrder) && time.Now().Before(deadline) {
-		time.Sleep(time.Second)
-		if err = r.open(c, deadline); err == nil {
-			r.resumed++
-			err = r.read(count)
-		}
-	}
-}
-
-func (r *eventReader) read(count int) error {
-	isEvent := false // A heartbeat has only an id.
-	for r.delivered < count {
-		line, err := r.lines.ReadSlice('\n')
-		if err != nil {
-			return err
-		}
-		if kind, found := bytes.CutPrefix(line, []byte("event: ")); found {
-			if isEvent = string(kind) == "forced\n"; !isEvent {
-				return errOutOfOrder
-			}
-		} else if digits, found := bytes.CutPrefix(line, []byte("id: ")); found {
-			want := r.position
-			if isEvent {
-				want++
-			}
-			if id, err := strconv.Atoi(string(digits[:len(digits)-1])); err != nil || id != want {
-				return errOutOfOrder
-			}
-			r.delivered += want - r.position
-			r.position, isEvent = want, false
-		}
-	}
-	return nil
 }

@@ -123,7 +123,7 @@ func pairsPerSecond(clients pool, period time.Duration) (float64, error) {
 		name := fmt.Sprint("busy-", i)
 		return clients.use(func(c *conn) (err error) {
 			for err == nil && time.Since(began) < period {
-				err = c.pair(name)
+				err = c.pair(name, "bench")
 				pairs.Add(1)
 			}
 			return err

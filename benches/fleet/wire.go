@@ -106,8 +106,8 @@ func (c *conn) acquire(name, owner string) (tokenBody string, err error) {
 }
 
 // pair acquires and releases a lock, which causes two events.
-func (c *conn) pair(name string) error {
-	tokenBody, err := c.acquire(name, "bench")
+func (c *conn) pair(name, owner string) error {
+	tokenBody, err := c.acquire(name, owner)
 	if err != nil {
 		return err
 	}
@@ -116,14 +116,29 @@ func (c *conn) pair(name string) error {
 
 // command sends a Redis command and reads its reply.
 func (c *conn) command(words ...string) (string, error) {
-	request := fmt.Appendf(nil, "*%d\r\n", len(words))
-	for _, word := range words {
-		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(word), word)
-	}
-	if _, err := c.Write(request); err != nil {
+	if _, err := c.Write(appendCommand(nil, words...)); err != nil {
 		return "", err
 	}
 	return c.reply()
+}
+
+// pipeline sends encoded Redis commands together, and reads all their replies even if some are errors.
+func (c *conn) pipeline(commands []byte, count int) error {
+	_, failure := c.Write(commands)
+	for range count {
+		if _, err := c.reply(); err != nil {
+			failure = err
+		}
+	}
+	return failure
+}
+
+func appendCommand(request []byte, words ...string) []byte {
+	request = fmt.Appendf(request, "*%d\r\n", len(words))
+	for _, word := range words {
+		request = fmt.Appendf(request, "$%d\r\n%s\r\n", len(word), word)
+	}
+	return request
 }
 
 // reply reads a Redis reply. It returns the last element of an array, and an empty string for nil.
