@@ -4,12 +4,10 @@ mod args;
 mod connections;
 mod expiry;
 mod fixture;
-mod history;
 mod lock_growth;
 mod memory;
 mod metrics;
 mod restart;
-mod waiter_growth;
 mod waiters;
 
 pub(crate) use self::args::{ScaleArgs, Task};
@@ -27,14 +25,12 @@ pub(crate) async fn run(task: Task, args: &ScaleArgs, record: &mut Record) -> Re
         (|| Fixture::start(System::Holdfast, args), || Fixture::start(System::HoldfastTls, args));
     match task {
         Task::LockGrowth => lock_growth::run(&mut plain().await?, args, record).await,
-        Task::WaiterGrowth => waiter_growth::run(&plain().await?, record).await,
         Task::Topologies => {
             rounds::run(&topology_cases(), &args.setup, &args.schedule, record).await;
             Ok(())
         }
         Task::Memory => memory::locks(&plain().await?, record).await,
         Task::MemoryRedis => memory::keys(&Fixture::start(System::HoldfastRedis, args).await?, record).await,
-        Task::History => history::run(&plain().await?, record).await,
         Task::Expiry => expiry::run(&plain().await?, record).await,
         Task::Connections => connections::run(&plain().await?, record).await,
         Task::ConnectionsTls => connections::run(&tls().await?, record).await,

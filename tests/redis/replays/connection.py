@@ -1,6 +1,5 @@
 """A raw connection that sends no handshake or other implicit commands."""
 
-import hashlib
 import socket
 from contextlib import ExitStack
 
@@ -57,16 +56,3 @@ class Connection(ExitStack):
 
     def eval(self, script, keys, *arguments):
         return self.call("EVAL", script, len(keys), *keys, *arguments)
-
-    def eval_by_hash(self, script, keys, *arguments, load=False):
-        """After NOSCRIPT, some clients send the text with EVAL. Others load it and ask again."""
-        digest = hashlib.sha1(script.encode()).hexdigest()
-        try:
-            return self.call("EVALSHA", digest, len(keys), *keys, *arguments)
-        except ErrorReply as error:
-            if not str(error).startswith("NOSCRIPT"):
-                raise
-        if not load:
-            return self.eval(script, keys, *arguments)
-        assert self.call("SCRIPT", "LOAD", script) == digest
-        return self.call("EVALSHA", digest, len(keys), *keys, *arguments)

@@ -32,8 +32,6 @@ pub(crate) struct ScaleArgs {
 pub(crate) enum Task {
     /// Memory, pairs and restart time with 1,000,000 and 10,000,000 held locks
     LockGrowth,
-    /// Memory, pairs and idle CPU time with 10,000 and 100,000 waiters
-    WaiterGrowth,
     /// Five nodes, slow links and a slow disk, beside three plain nodes
     Topologies,
     /// Memory of a held lock, with 1,000,000 of them
@@ -42,8 +40,6 @@ pub(crate) enum Task {
     MemoryRedis,
     /// 100,000 leases that end in the same second, beside 10,000 holders that renew
     Expiry,
-    /// The history and a fence check of a quiet lock, with an empty history store and a full one
-    History,
     /// 50,000 waiting clients of 1,000 locks: their memory, and the CPU time of waiting
     Waiters,
     /// The same with TLS, and a tenth of the clients

@@ -21,13 +21,13 @@ use crate::record::Record;
 const LOCKS: usize = 1_000;
 const WAITERS: usize = 50_000;
 /// The longest wait that the API allows.
-pub(super) const WAIT: Duration = Duration::from_secs(600);
+const WAIT: Duration = Duration::from_secs(600);
 const TTL: Duration = Duration::from_secs(3_600);
 /// Idle CPU time is measured for this long.
 const IDLE: Duration = Duration::from_secs(5);
 /// The time between two new waiters at one node.
 const ARRIVAL_INTERVAL: Duration = Duration::from_micros(500);
-pub(super) const PREFIX: &str = "wanted.";
+const PREFIX: &str = "wanted.";
 
 pub(super) async fn run(fixture: &Fixture, record: &mut Record) -> Result<(), RunError> {
     let locks = hold_locks(fixture).await?;
@@ -53,7 +53,7 @@ pub(super) async fn run(fixture: &Fixture, record: &mut Record) -> Result<(), Ru
 }
 
 /// Acquires the locks that the waiters will want. Returns their number.
-pub(super) async fn hold_locks(fixture: &Fixture) -> Result<usize, RunError> {
+async fn hold_locks(fixture: &Fixture) -> Result<usize, RunError> {
     let locks = fixture.count(LOCKS);
     let target = fixture.target(Placement::All).await?;
     let mut holder = target.connect(settings(0)).await?;
@@ -65,7 +65,7 @@ pub(super) async fn hold_locks(fixture: &Fixture) -> Result<usize, RunError> {
 }
 
 /// The CPU time of all nodes without requests, in percent of a core.
-pub(super) async fn idle_cpu_percent(fixture: &Fixture) -> Result<f64, RunError> {
+async fn idle_cpu_percent(fixture: &Fixture) -> Result<f64, RunError> {
     let before = Cpu::taken(&fixture.cluster.pids())?;
     tokio::time::sleep(IDLE).await;
     Ok(100.0 * Cpu::taken(&fixture.cluster.pids())?.since(before).system_us as f64 / IDLE.as_micros() as f64)
