@@ -42,7 +42,7 @@ def test_all_types_and_databases_move_both_ways_and_the_cache_stays(migration, o
     before = content(old)
 
     assert migration.take_over("--dry-run", "--observe=0s")["pause_ms"] > 0
-    assert "forwarding to the old Redis" in migration.run("cluster", "status").stdout
+    assert "forwarding to Redis" in migration.run("cluster", "status").stdout
     assert migration.take_over()["keys"] == 8
     assert migration.take_over()["was_done"]
     assert content(new) == before

@@ -453,7 +453,7 @@ fn member_row(member: &Member) -> Vec<String> {
 
 pub(crate) fn redis_store(store: RedisStore) -> &'static str {
     match store {
-        RedisStore::Upstream => "forwarding to the old Redis",
+        RedisStore::Upstream => "forwarding to Redis",
         RedisStore::TakingOver => "paused for the take-over",
         RedisStore::Cluster => "answering by itself",
         RedisStore::Undecided => "waiting for the old Redis, and serving no keys",

@@ -7,7 +7,7 @@ import { bytes, count, number, sum } from '../text.js';
 import { countColumn, meter, shortened, table, tile } from './controls.js';
 
 const STORES = new Map([
-  ['upstream', ['quiet', 'forwarding to the old Redis']],
+  ['upstream', ['quiet', 'forwarding to Redis']],
   ['taking_over', ['warn', 'paused for the take-over']],
   ['cluster', ['good', 'taken over']],
   ['handing_back', ['warn', 'paused for the hand-back']],

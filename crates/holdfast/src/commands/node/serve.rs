@@ -8,6 +8,7 @@ use holdfast_server::{Listeners, Liveness, OtelVariables, ServeConfig, ServeOpti
 
 pub(crate) use self::args::ServeArgs;
 use super::{config_file, join};
+use crate::output::count;
 use crate::output::exit::Failure;
 use crate::process::logging::{self, Identity, LogArgs};
 use crate::process::runtime;
@@ -30,7 +31,7 @@ pub(crate) fn run(args: ServeArgs, log: LogArgs) -> Result<(), Failure> {
 
 fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
     let runtime = runtime::multi_threaded()?;
-    tracing::info!("starting with {} worker threads", runtime.metrics().num_workers());
+    tracing::info!("starting with {}", count(runtime.metrics().num_workers(), "worker thread"));
     runtime.block_on(async {
         let mut stop = std::pin::pin!(StopSignals::new()?.first());
         signals::handle_others(config.tls.as_ref().map(|tls| tls.certificates()))?;
