@@ -10,6 +10,7 @@ import gc
 import os
 import time
 import weakref
+from contextlib import suppress
 
 from .._io import threads
 from .claim import Claim, mutex
@@ -29,18 +30,22 @@ def watch(claim: Claim) -> None:
         is_running = os.getpid() in _claims_by_pid
         _claims_by_pid.setdefault(os.getpid(), weakref.WeakSet()).add(claim)
     if not is_running:
-        # The collector runs the generator's `finally` blocks, which must not delay the engine's thread.
-        threads.start("holdfast-gc", _collect)
+        try:
+            # The collector runs the generator's `finally` blocks, which must not delay the engine's thread.
+            threads.start("holdfast-gc", _collect)
+        except (RuntimeError, MemoryError):  # There is no room for a thread, so the next such block tries again.
+            _claims_by_pid.pop(os.getpid(), None)
 
 
 def _collect() -> None:
     pause = _PAUSE_MIN
     while True:
         time.sleep(pause)
-        with mutex:
-            if not any(claim.is_held for claim in _claims_by_pid.get(os.getpid(), ())):
-                _claims_by_pid.pop(os.getpid(), None)
-                return
-        started = time.thread_time()
-        gc.collect()
-        pause = max((time.thread_time() - started) / _TIME_SHARE, _PAUSE_MIN)
+        with suppress(MemoryError):
+            with mutex:
+                if not any(claim.is_held for claim in _claims_by_pid.get(os.getpid(), ())):
+                    _claims_by_pid.pop(os.getpid(), None)
+                    return
+            started = time.thread_time()
+            gc.collect()
+            pause = max((time.thread_time() - started) / _TIME_SHARE, _PAUSE_MIN)

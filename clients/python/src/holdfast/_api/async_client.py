@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
 from .._core import queries
@@ -10,7 +11,7 @@ from .._core.calls import Core
 from .._core.target import Target
 from .._core.tasks import Operation, T
 from .._core.values import Duration, seconds
-from ..errors import LockBusy
+from ..errors import ClientClosed, LockBusy
 from ..models import Holder, Leader
 from .async_guards import AsyncHeld, AsyncLeadership, AsyncLock, AsyncSession
 from .base_client import BaseClient, present_as_method
@@ -95,7 +96,8 @@ class AsyncClient(BaseClient[AsyncLock[AsyncHeld], AsyncLock[AsyncSession], Asyn
         """Like `Client.close`. It also closes the synchronous client."""
         limit = seconds("timeout", timeout)
         if engine := self._source.own().close():
-            await run(engine, engine.close(current_caller(), limit), shielded=True)
+            with suppress(ClientClosed):  # A failed engine has nothing left to close.
+                await run(engine, engine.close(current_caller(), limit), shielded=True)
 
     async def __aenter__(self) -> Self:
         return self

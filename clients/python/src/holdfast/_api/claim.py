@@ -75,7 +75,9 @@ class KeptHold:
 
     def __init__(self, runtime: Runtime, target: Target, owner: str, session: KeptHold | None) -> None:
         self.runtime = runtime
-        self.engine: Engine = runtime.engine()
+        engine = runtime.engine()
+        # A session's locks stay on its engine, even if that engine has just failed.
+        self.engine: Engine = session.engine if session else engine
         self.open_claims: list[int] = []
         self.can_see_loss = False
         """Whether the holder listens for a loss, or has been told that its client is closed."""
@@ -112,10 +114,12 @@ def _cancel(reference: weakref.ref[Body]) -> None:
 
 def _on_loss(engine: Engine, reference: weakref.ref[Hold], listeners: LossListeners) -> None:
     hold = reference()
-    # Do not log a deliberate close. A lost session is logged once, rather than for each of its locks.
-    if hold and (reason := hold.loss(engine.now())) and reason not in ("closed", "session"):
-        engine.log.warning(str(hold.error(reason)))
-    listeners.notify(cancels=not (hold and hold.is_releasing))
+    try:
+        # Do not log a deliberate close. A lost session or a failed engine is logged once, rather than for each lock.
+        if hold and (reason := hold.loss(engine.core.now)) and (hold.failure or reason not in ("closed", "session")):
+            engine.log.warning(str(hold.error(reason)))
+    finally:
+        listeners.notify(cancels=not (hold and hold.is_releasing))
 
 
 def _on_collected(engine: Engine, hold: Hold) -> None:

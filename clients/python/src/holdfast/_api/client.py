@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
 from .._core import queries
@@ -12,7 +13,7 @@ from .._core.target import Target
 from .._core.tasks import Operation, T
 from .._core.values import Duration, seconds
 from .._io.holders import Caller
-from ..errors import LockBusy
+from ..errors import ClientClosed, LockBusy
 from ..models import Holder, Leader
 from . import completion
 from .async_client import AsyncClient
@@ -114,7 +115,8 @@ class Client(BaseClient[Lock[Held], Lock[Session], Lock[Leadership]]):
         """
         limit = seconds("timeout", timeout)
         if engine := self._source.own().close():
-            engine.run(engine.close(Caller(), limit), shielded=True)
+            with suppress(ClientClosed):  # A failed engine has nothing left to close.
+                engine.run(engine.close(Caller(), limit), shielded=True)
 
     def __enter__(self) -> Self:
         return self

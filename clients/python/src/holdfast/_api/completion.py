@@ -6,7 +6,7 @@ import inspect
 import signal
 import traceback
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import pairwise
 from types import FrameType
@@ -26,11 +26,12 @@ def completes_run(claim: Claim, error: BaseException | None) -> bool:
         return True
     if claim.is_released:  # The job has decided by itself.
         return claim.kept.hold.is_done
-    log.warning(
-        "the job holding %s ended after it was told to stop, so its run is not completed and will be repeated. "
-        "If the job did finish its work, end it with held.release(done=True)",
-        claim.target.label,
-    )
+    with suppress(Exception):  # A handler that fails must not prevent the release.
+        log.warning(
+            "the job holding %s ended after it was told to stop, so its run is not completed and will be repeated. "
+            "If the job did finish its work, end it with held.release(done=True)",
+            claim.target.label,
+        )
     return False
 
 

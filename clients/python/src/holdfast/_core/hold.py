@@ -19,7 +19,7 @@ from .calls import Core, Retries
 from .lease import LOSS_BY_CODE, Grant, Lease, local_deadline, lock_lost
 from .queries import field_of
 from .target import Target
-from .tasks import Operation, Signal, Task, Wait
+from .tasks import Operation, Signal, Task, Wait, describe
 from .wire import named_path, post
 
 # How long a caller waits for a best-effort release.
@@ -42,6 +42,8 @@ class Hold:
         self.is_releasing = False
         self.is_done = False
         self.has_block = False
+        self.failure = ""
+        """Describes the error that has stopped the watch of the deadline, if any."""
         self.work_ended = Signal()
         self.on_loss: Callable[[], object] = lambda: None
         self.is_orphaned: Callable[[], bool] = lambda: False
@@ -73,6 +75,10 @@ class Hold:
         return None if ending in ("finished", "detached") else ending
 
     def error(self, reason: LossReason) -> LockLost:
+        if reason == "closed" and (failure := self.failure or self._core.failure):
+            return LockLost(
+                f"{self.target.label} is not held: the client's background thread failed ({failure})", reason
+            )
         return lock_lost(self.target.label, reason, self._renewal_trouble() if reason == "deadline" else "")
 
     def acquire(self) -> Operation[None]:
@@ -107,7 +113,7 @@ class Hold:
             try:
                 request = self.target.release(self.token, self.grant.session_id, done=done)
                 yield from self._core.call(request, self.target.read_release)
-            except Unreachable:
+            except (Unreachable, MemoryError):
                 self._clean_up(done=done)
                 raise
             except Refused as refusal:
@@ -148,7 +154,7 @@ class Hold:
         while True:
             yield Wait(until=self._renewal_due)
             self._renewal_due = self._core.now + self.grant.ttl / 3
-            with suppress(Refused, Unreachable):
+            with suppress(Exception):
                 yield from self._renew(self._core.now + self.grant.ttl)
 
     def proclaim(self, value: object) -> Operation[None]:
@@ -242,6 +248,8 @@ class Hold:
         try:
             while not self.lease.ending(self._core.now):
                 yield Wait(self.lease.ended, *self._session_end(), until=self.lease.deadline())
+        except Exception as error:
+            self.failure = describe(error)
         finally:
             self.lease.end("closed")  # Counts only if this task was cancelled before another ending.
             self._core.cancel(self._renewing)
@@ -268,7 +276,7 @@ class Hold:
                 break
             try:
                 sent, grant = yield from self._renew(lease.deadline())
-            except (Refused, Unreachable) as error:
+            except Exception as error:  # Even a lack of memory may pass before the deadline.
                 self._note_renewal_error(error)
                 due = pauses.pause().until
                 continue
@@ -290,11 +298,13 @@ class Hold:
         self._renewal_trouble = str
         return granted
 
-    def _note_renewal_error(self, error: Refused | Unreachable) -> None:
+    def _note_renewal_error(self, error: Exception) -> None:
         if isinstance(error, Refused):
             self._renewal_trouble = partial(str, error)
             if reason := LOSS_BY_CODE.get(error.code):
                 self.lease.end(reason)
+        elif not isinstance(error, Unreachable):
+            self._renewal_trouble = partial(describe, error)
 
     def _clean_up(self, *, done: bool) -> Signal:
         if not self._cleanup_responded:
@@ -321,7 +331,7 @@ class Hold:
                 if refusal.code != "not_holder" or not may_be_early:
                     return
                 may_be_early = False
-            except Unreachable:
+            except (Unreachable, MemoryError):
                 if not self.session or self.session.lease.ending(core.now):
                     return
             finally:

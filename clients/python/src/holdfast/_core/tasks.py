@@ -10,6 +10,7 @@ import itertools
 import math
 from collections import deque
 from collections.abc import Callable, Generator
+from contextlib import suppress
 from typing import Any, Generic, TypeVar
 
 from ..errors import ClientClosed, HoldfastError
@@ -61,11 +62,20 @@ class Task(Signal, Generic[T]):
             raise self.error
         return self.value
 
-    def abort(self) -> None:
-        """Runs the operation's `finally` blocks. A user waits for an aborted task only if the client was closed."""
+    def abort(self, failure: str = "") -> None:
+        """Runs the operation's `finally` blocks. A user waits for an aborted task only after a close or a `failure`."""
+        self.error = ClientClosed(
+            f"the client's background thread failed ({failure}); the next call starts a new one"
+            if failure
+            else "the client is closed; create a new one"
+        )
         self.operation.close()
-        self.error = ClientClosed("the client is closed; create a new one")
         self.fire()
+
+
+def describe(error: BaseException) -> str:
+    """The type and the message. A `MemoryError` usually has no message."""
+    return f"{type(error).__name__}: {error}".removesuffix(": ")
 
 
 class Scheduler:
@@ -74,6 +84,8 @@ class Scheduler:
     def __init__(self, now: float) -> None:
         self.now = now
         self.tasks: dict[Task[Any], Wait] = {}
+        self.failure = ""
+        """Describes the error that has stopped the scheduler's thread, if any."""
         self._ready: deque[tuple[Task[Any], Wait]] = deque()
         self._timers: list[tuple[float, int, Task[Any], Wait]] = []
         self._order = itertools.count()
@@ -89,7 +101,16 @@ class Scheduler:
         for task in tasks:
             if task and task in self.tasks:
                 self._remove(task)
-                task.abort()
+                task.abort(self.failure)
+
+    def clear(self) -> None:
+        """Cancels all tasks, even if an error has left them inconsistent."""
+        for task in list(self.tasks):
+            with suppress(Exception):
+                self.cancel(task)
+        # These lead to the tasks' errors, whose tracebacks would keep the callers' guards alive.
+        self._ready.clear()
+        self._timers.clear()
 
     def advance(self, now: float) -> None:
         """Runs every task that can continue at this time."""
@@ -113,12 +134,14 @@ class Scheduler:
     def _resume(self, task: Task[Any]) -> None:
         self._remove(task)
         try:
-            self._suspend(task, next(task.operation))
-            return
+            wait = next(task.operation)
         except StopIteration as stop:
             task.value = stop.value
         except Exception as error:
             task.error = error
+        else:
+            self._suspend(task, wait)
+            return
         task.fire()
 
     def _suspend(self, task: Task[Any], wait: Wait) -> None:

@@ -34,8 +34,8 @@ class Reloading(Generic[T]):
             self._versions, self._retry_at = versions, clock.now() + _RETRY_AFTER
             try:
                 self._value, self.problem = self._load(), ""
-            except ValueError as error:
-                self.problem = str(error)
+            except Exception as error:
+                self.problem = str(error) or type(error).__name__
         return self._value
 
 

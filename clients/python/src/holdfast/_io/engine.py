@@ -1,6 +1,9 @@
 """The thread that connects a core with the clock and the network. It never runs the user's code.
 
 Other threads reach it through a queue without a mutex, so finalizers and signal handlers may use it too.
+
+An error in the thread, such as a `MemoryError`, can leave the core half updated, so the engine does not continue. It
+ends its calls and leases without sending anything, and `Runtime` starts a successor for the next call.
 """
 
 from __future__ import annotations
@@ -9,15 +12,18 @@ import math
 import os
 import sys
 import threading
+import time
+import traceback
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar
+from functools import partial
 from random import SystemRandom
 from typing import Any, Protocol
 
 from .._core.calls import Config, Core
-from .._core.tasks import Operation, T, Task, Wait
+from .._core.tasks import Operation, T, Task, Wait, describe
 from .._core.wire import Exchange
 from ..errors import ClientClosed
 from . import threads
@@ -42,7 +48,7 @@ class Carrier(Protocol):
 
 
 class Engine:
-    """Runs a client's background thread. Each client has one engine per process."""
+    """Runs a client's background thread. Each client has one working engine per process."""
 
     def __init__(self, config: Config, transport: Carrier, now: Callable[[], float]) -> None:
         self.now = now
@@ -53,8 +59,13 @@ class Engine:
         self._transport = transport
         self._inbox: deque[Task[Any] | Callable[[], object]] = deque()
         self.holders = Holders(self.core, self.log.warning)
+        self.successors: dict[int, Engine] = {}
+        """By process id, the engine that replaces this one after a failure."""
+        # A failure can drop a task from both the inbox and the core, but its caller must still be woken.
+        self._callers: dict[Task[Any], Callable[[], object]] = {}
         self._stop_at = math.inf
         self._has_stopped = False
+        self._has_logged_failure = False
         threads.start("holdfast", self._serve)
 
     @property
@@ -75,7 +86,8 @@ class Engine:
     def submit(self, task: Task[T], on_done: Callable[[], object]) -> None:
         if self.is_inherited:
             raise ClientClosed("this object belongs to the parent process; ask the client for a new one")
-        task.listeners[self] = on_done
+        task.listeners[self] = partial(self._wake_caller, task)
+        self._callers[task] = on_done
         self.post(task)
 
     def cancel(self, task: Task[T]) -> None:
@@ -122,17 +134,51 @@ class Engine:
         self._transport.close()
 
     def _serve(self) -> None:
-        _serving.set((id(self), threading.get_ident()))
         try:
+            _serving.set((id(self), threading.get_ident()))
             # Under gevent this thread is a greenlet, which a forked child inherits.
             while not self.is_inherited and self._step():
                 pass
-        finally:
             if not self.is_inherited:
-                self._has_stopped = True
-                self.core.cancel(*self.core.tasks)
-                self._reject_inbox()
-                self._transport.close()
+                self._shut_down()
+        except BaseException as error:
+            while True:
+                try:
+                    if not self.is_inherited:
+                        self._fail(error)
+                    return
+                except MemoryError:
+                    time.sleep(SLEEP_MAX)
+
+    def _fail(self, error: BaseException) -> None:
+        """Leaves the leases to expire, because their work may still be running. It can be called again if it fails."""
+        self.core.failure = describe(error)
+        try:
+            if not self._has_logged_failure and not sys.is_finalizing():
+                self.log.error(
+                    f"the client's background thread failed ({self.core.failure}), so its locks are lost, and their "
+                    f"leases will expire\n{''.join(traceback.format_exception(error)).rstrip()}"
+                )
+                self._has_logged_failure = True
+        finally:
+            self.holders.lose_all()
+            self._shut_down()
+
+    def _shut_down(self) -> None:
+        self._has_stopped = True
+        self._transport.close()
+        self.core.clear()
+        self._reject_inbox()
+        for task in self._callers.copy():
+            if not task.done:
+                task.abort(self.core.failure)
+            self._wake_caller(task)
+
+    def _wake_caller(self, task: Task[Any]) -> None:
+        if on_done := self._callers.get(task):
+            with suppress(RuntimeError):  # While the engine stops, two threads may wake the same caller.
+                on_done()
+            self._callers.pop(task, None)
 
     def _step(self) -> bool:
         core = self.core
@@ -156,4 +202,4 @@ class Engine:
         with suppress(IndexError):
             while True:
                 if isinstance(work := self._inbox.popleft(), Task):
-                    work.abort()
+                    work.abort(self.core.failure)

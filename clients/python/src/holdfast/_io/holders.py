@@ -24,7 +24,7 @@ class Caller:
 
 
 class Holders:
-    """Methods that do not return an `Operation` may be called from any thread."""
+    """Any thread may call the methods that do not return an `Operation`, except for `lose_all`."""
 
     def __init__(self, core: Core, warn: Callable[[str], object]) -> None:
         self._core = core
@@ -76,6 +76,14 @@ class Holders:
         for hold in in_use:
             hold.lease.end("closed")
         yield from self._abandon([hold for hold in callers if hold not in in_use])
+
+    def lose_all(self) -> None:
+        """Tells all holders to stop, and releases nothing. It can be called again if it fails."""
+        self._is_closing = True
+        for hold in reversed(self.holds()):
+            hold.lease.end("closed")
+            if hold.is_granted and hold.loss(self._core.now):
+                hold.on_loss()
 
     def _abandon(self, holds: list[Hold]) -> Operation[None]:
         for task in [self._core.spawn(hold.abandon("closed")) for hold in holds]:

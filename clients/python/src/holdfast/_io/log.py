@@ -26,9 +26,15 @@ class BackgroundLog:
         self._add(logging.DEBUG, message)
 
     def warning(self, message: str) -> None:
-        """Waits briefly for the handlers, so that the warning is logged before the application reacts."""
+        self._add_and_wait(logging.WARNING, message)
+
+    def error(self, message: str) -> None:
+        self._add_and_wait(logging.ERROR, message)
+
+    def _add_and_wait(self, level: int, message: str) -> None:
+        """Waits briefly for the handlers, so that the message is logged before the application reacts."""
         on_written, wait = threads.new_signal()
-        if self._add(logging.WARNING, message, on_written):
+        if self._add(level, message, on_written):
             wait(_HANDLER_WAIT)
 
     def _add(self, level: int, message: str, on_written: Callable[[], object] = lambda: None) -> bool:
@@ -40,17 +46,19 @@ class BackgroundLog:
             return False
         try:
             threads.start("holdfast-log", self._write)
-        except RuntimeError:  # The interpreter is exiting, or has no room for a thread.
+        except (RuntimeError, MemoryError):  # The interpreter is exiting, or has no room for a thread.
             self._write()
         return True
 
     def _write(self) -> None:
         while True:
-            while self._pending:
-                level, message, on_written = self._pending.popleft()
-                with suppress(Exception):
-                    log.log(level, "%s", message)
-                on_written()
-            self._writing.release()
+            try:
+                while self._pending:
+                    level, message, on_written = self._pending.popleft()
+                    with suppress(Exception, SystemExit):
+                        log.log(level, "%s", message)
+                    on_written()
+            finally:
+                self._writing.release()
             if not self._pending or not self._writing.acquire(blocking=False):
                 return

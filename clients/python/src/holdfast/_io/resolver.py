@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from .._core.tasks import describe
 from .._core.wire import LookupPending
 from . import clock, threads
 from .settings import Endpoint
@@ -191,6 +192,8 @@ class Host:
             found, error = getaddrinfo(self.name, self._port, type=socket.SOCK_STREAM), None
         except OSError as failure:
             found, error = [], failure
+        except Exception as failure:  # The lookup must end, or no other would start.
+            found, error = [], OSError(describe(failure))
         with self._mutex:
             self._queries -= 1
             if began != self._pending_since or (is_hedge and error):

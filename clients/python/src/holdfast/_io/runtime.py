@@ -34,24 +34,32 @@ class Runtime:
         self.is_closed = False
 
     def engine(self) -> Engine:
-        """Starts the engine at its first use, so a client that is made at import time has no thread before a fork."""
-        if self.is_closed:
-            raise ClientClosed("the client is closed; create a new one")
+        """Starts an engine at the first use, and after a failure. A client has no thread before it is used."""
         pid = os.getpid()
-        if pid not in self._by_pid:
-            threads.refuse_partial_eventlet()
-            engine = Engine(self.settings.config, self._transport(self.settings), self._now)
-            _engines[weakref.ref(engine, _engines.pop)] = None
-            weakref.finalize(self, engine.stop, self.settings.config.timeout).atexit = False
-            # No mutex here, because a fork could copy it while it is locked.
-            if self._by_pid.setdefault(pid, engine) is not engine:
-                engine.stop(0)
-        return self._by_pid[pid]
+        engine = _newest(self._by_pid.get(pid))
+        if not self.is_closed and (not engine or engine.core.failure):
+            started = self._start_engine()
+            # No mutex here, because a fork could copy it while it is locked. `setdefault` picks one thread's engine.
+            engine = self._by_pid[pid] = (engine.successors if engine else self._by_pid).setdefault(pid, started)
+            if engine is not started or self.is_closed:
+                started.stop(self.settings.config.timeout)
+        if self.is_closed or not engine:
+            raise ClientClosed("the client is closed; create a new one")
+        return engine
+
+    def _start_engine(self) -> Engine:
+        threads.refuse_partial_eventlet()
+        engine = Engine(self.settings.config, self._transport(self.settings), self._now)
+        reference = weakref.ref(engine, _engines.pop)
+        _engines[reference] = None
+        # A running engine is kept alive by its thread, and a stopped one must not live as long as its client.
+        weakref.finalize(self, _stop, reference, self.settings.config.timeout).atexit = False
+        return engine
 
     def close(self) -> Engine | None:
         """Rejects further calls. Returns the engine that the caller has to stop."""
         self.is_closed = True
-        return self._by_pid.pop(os.getpid(), None)
+        return _newest(self._by_pid.pop(os.getpid(), None))
 
     def __reduce__(self) -> tuple[object, ...]:
         """The copy has the same settings, and no holds."""
@@ -80,6 +88,18 @@ class Source:
 
 def _unpickle_source(runtime: Runtime, is_fixed: bool) -> Source:
     return Source(lambda: runtime, is_fixed=is_fixed)
+
+
+def _newest(engine: Engine | None) -> Engine | None:
+    """A thread that was slow to start an engine can record it after that engine has been replaced."""
+    while engine and (successor := engine.successors.get(os.getpid())):
+        engine = successor
+    return engine
+
+
+def _stop(reference: weakref.ref[Engine], within: float) -> None:
+    if engine := reference():
+        engine.stop(within)
 
 
 def _live_engines() -> list[Engine]:
