@@ -60,7 +60,13 @@ export class Client implements AsyncDisposable {
 
   constructor(options: ClientOptions = {}) {
     checkKeys(options, OPTIONS);
-    const warn = (message: string) => (options.logger ?? console).warn(`holdfast: ${message}`);
+    const warn = (message: string) => {
+      try {
+        (options.logger ?? console).warn(`holdfast: ${message}`);
+      } catch {
+        // A logger that fails must not interrupt a renewal, a release or a shutdown.
+      }
+    };
     const cluster = new Cluster(injected.get(options) ?? new HttpTransport(options, warn), {
       clock: options.clock ?? systemClock(),
       timeoutMs: inRange("timeoutMs", options.timeoutMs ?? 10_000, 1, DAY_MS),

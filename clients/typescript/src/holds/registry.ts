@@ -157,8 +157,13 @@ export class Registry {
       else this.#remove(lease);
       if (!isInForce) onEnd?.();
     };
-    lease.start();
-    if (!lease.isHeld()) throw lease.loss;
+    try {
+      lease.start();
+      if (!lease.isHeld()) throw lease.loss;
+    } catch (error) {
+      lease.stop(); // The caller gets no handle to release it with.
+      throw error;
+    }
     return lease;
   }
 

@@ -4,23 +4,37 @@ import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { HoldfastError } from "../model/errors.js";
 import type { ClientOptions } from "../model/options.js";
+import { type Clock, monotonicClock } from "../time/clock.js";
 
+const RETRY_MS = 1000;
 const KEY_OR_TOKEN = /^(hfk_[!-~]+|eyJ[\w-]+\.[\w-]+\.[\w-]+)$/;
 
 export type Reloading<T> = () => T;
 
-/** While changed files are unusable, such as in the middle of a copy, the last good value stays. */
-export function reloading<T>(files: readonly string[], load: () => T, warn: (message: string) => void): Reloading<T> {
-  let loaded = files.map(version).join();
+/**
+ * While changed files are unusable, such as in the middle of a copy, the last good value stays. The read is retried even
+ * if the files do not change again, because its cause may pass, as a shortage of descriptors does.
+ */
+export function reloading<T>(
+  files: readonly string[],
+  load: () => T,
+  warn: (message: string) => void,
+  now: Clock = monotonicClock,
+): Reloading<T> {
+  let tried = files.map(version).join();
   let value = load();
+  let retryAt = Infinity;
   return () => {
     const current = files.map(version).join();
-    if (current !== loaded) {
-      loaded = current;
+    const hasChanged = current !== tried;
+    if (hasChanged || now() >= retryAt) {
+      tried = current;
       try {
         value = load();
+        retryAt = Infinity;
       } catch (error) {
-        warn(`the previous credentials stay in use: ${(error as Error).message}`);
+        retryAt = now() + RETRY_MS;
+        if (hasChanged) warn(`the previous credentials stay in use: ${(error as Error).message}`);
       }
     }
     return value;
