@@ -110,7 +110,9 @@ func (c *Client) leasesInForce() []*lease {
 	return slices.Collect(maps.Keys(c.leases))
 }
 
+// warn ignores a panic in the application's handler, which would otherwise interrupt a renewal or a release.
 func (c *Client) warn(message string, args ...any) {
+	defer func() { _ = recover() }()
 	cmp.Or(c.logger, slog.Default()).Warn("holdfast: "+message, args...)
 }
 
