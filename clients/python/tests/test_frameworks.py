@@ -1,12 +1,14 @@
-"""Celery, gunicorn, APScheduler and cron jobs, each in the real framework."""
+"""Celery, gunicorn, APScheduler, psycopg and cron jobs, each in the real framework."""
 
 import asyncio
 import http.client
 import itertools
 import queue
+import re
 import signal
 import socket
 import sys
+import sysconfig
 from contextlib import closing
 
 import pytest
@@ -14,7 +16,7 @@ from apscheduler.events import EVENT_JOB_ERROR, EVENT_JOB_EXECUTED
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from apscheduler.schedulers.background import BackgroundScheduler
 
-from support import PATIENCE, SHORT, eventually
+from support import PATIENCE, ROOT, SHORT, eventually
 
 CELERY = [sys.executable, "-m", "celery", "-A", "celery_app"]
 
@@ -116,3 +118,14 @@ def test_cron_jobs_run_once_and_the_others_exit_silently(python, endpoints, name
     assert [job.wait() for job in jobs] == [0, 0, 0]
     assert runs() == ["ran"]
     assert capfd.readouterr().err == ""
+
+
+@pytest.mark.skipif(bool(sysconfig.get_config_var("Py_GIL_DISABLED")), reason="psycopg-binary is not installed")
+def test_the_manuals_fenced_write_commits_unless_its_fence_is_stale(python):
+    [example] = re.findall(
+        r"```python\n(import psycopg.*?)```", (ROOT / "docs/clients/python.md").read_text(), re.DOTALL
+    )
+    status = python(example, under=[sys.executable, ROOT / "clients/conformance/fenced_write.py"]).wait()
+    if status == 77:
+        pytest.skip("PostgreSQL is not installed")
+    assert status == 0

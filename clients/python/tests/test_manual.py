@@ -8,6 +8,7 @@ from support import ROOT
 
 def test_the_examples_run_as_they_are_written(start):
     examples = re.findall(r"```python\n(.*?)```", (ROOT / "docs/clients/python.md").read_text(), re.DOTALL)
+    examples = [it for it in examples if "import psycopg" not in it]  # See test_frameworks.py.
     examples.append("""
 from holdfast.testing import FakeClient
 with FakeClient() as fake, fake.installed():

@@ -1,9 +1,10 @@
 // The packed package with the usual tools and frameworks. The directory `projects` pins their versions.
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { BINARY, loopbackHost, PROJECTS, run, startCluster, TARBALL, temporaryDirectory } from "./support.js";
+import { BINARY, loopbackHost, PROJECTS, ROOT, run, startCluster, TARBALL, temporaryDirectory } from "./support.js";
 
 test("the packed package", async (t) => {
   const [host, pki] = [loopbackHost(), temporaryDirectory()];
@@ -28,6 +29,16 @@ test("the packed package", async (t) => {
   await t.test("works in Vitest", () => call("vitest", ["run", "--dir=vitest", "--no-cache", "--testTimeout=120000"]));
   await t.test("keeps its certificates through a proxy's agent", async () => {
     assert.equal(await call("node", ["proxy.mjs"]), `${new URL(endpoints[0]).host}\n`);
+  });
+  await t.test("commits the manual's fenced write, unless its fence is stale", async (t) => {
+    const page = readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8");
+    const [, example] = /^```js\n(import pg .*?)^```/ms.exec(page);
+    const source = `import { Client } from "holdfast-client"; const locks = new Client({ timeoutMs: 30000 }); ${example}`;
+    const command = [process.execPath, "--input-type=module", "--eval", source];
+    await run(join(ROOT, "clients/conformance/fenced_write.py"), command, { cwd: PROJECTS, env }).catch((error) => {
+      if (error.code !== 77) throw error;
+      t.skip("PostgreSQL is not installed");
+    });
   });
   await t.test("is one module for import and require", async () => {
     const source =

@@ -1,8 +1,10 @@
 package tests
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -11,6 +13,9 @@ import (
 
 // Debian's golang-github-robfig-cron-dev puts the real scheduler here.
 const cronSource = "/usr/share/gocode/src/github.com/robfig/cron"
+
+// This example needs a database, so it has its own test.
+var fencedWrite = regexp.MustCompile(`(?ms)^func storeInvoice\(.*?^}$`)
 
 // A code block that is not a complete file or test is wrapped in a function.
 const fragments = `package main
@@ -39,7 +44,7 @@ func runBlock(t *testing.T, block func(context.Context, *holdfast.Client) error)
 }
 `
 
-// This test follows the manual to add the client to an external module, and runs every Go code block there.
+// This test follows the manual to add the client to an external module, and runs the Go code blocks there.
 func TestManualWorksFromAnotherModule(t *testing.T) {
 	if _, err := os.Stat(cronSource); err != nil && os.Getenv("CI") != "true" {
 		t.Skip("golang-github-robfig-cron-dev is not installed")
@@ -50,7 +55,9 @@ func TestManualWorksFromAnotherModule(t *testing.T) {
 	page, module := string(must(os.ReadFile("../../../../docs/clients/go.md"))), t.TempDir()
 	blocks := func(language string) (found []string) {
 		for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(page, -1) {
-			found = append(found, match[1])
+			if !fencedWrite.MatchString(match[1]) {
+				found = append(found, match[1])
+			}
 		}
 		return found
 	}
@@ -70,4 +77,23 @@ func TestManualWorksFromAnotherModule(t *testing.T) {
 	output := run(t, module, "go", "test", "-race", "-v", ".")
 	same(t, strings.Count(output, "--- PASS"), len(blocks("go"))-1)
 	contains(t, output, "report with fence")
+}
+
+func TestManualsFencedWrite(t *testing.T) {
+	t.Parallel()
+	clone, module := must(filepath.Abs("../../../..")), t.TempDir()
+	ok(t, os.CopyFS(module, os.DirFS("testdata/postgres")))
+	source := filepath.Join(module, "main.go")
+	example := fencedWrite.Find(must(os.ReadFile(clone + "/docs/clients/go.md")))
+	ok(t, os.WriteFile(source, append(must(os.ReadFile(source)), example...), 0o600))
+	run(t, module, "go", "mod", "edit", "-require=holdfast.example/holdfast@v0.0.0", "-replace=holdfast.example/holdfast="+clone+"/clients/go")
+	run(t, module, "go", "build", "-o", "shop", ".")
+
+	check := process(clone+"/clients/conformance/fenced_write.py", filepath.Join(module, "shop"))
+	check.Env = append(os.Environ(), "HOLDFAST_ENDPOINTS="+strings.Join(endpoints, ","))
+	err := check.Run()
+	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && exit.ExitCode() == 77 {
+		t.Skip("PostgreSQL is not installed")
+	}
+	ok(t, err)
 }
