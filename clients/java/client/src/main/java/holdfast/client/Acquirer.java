@@ -6,8 +6,14 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Consumer;
+import java.util.function.Function;
 
-/** Prepares attempts: fills in defaults, rejects a wait for the caller's own hold, and notifies the listeners. */
+/**
+ * Prepares attempts: fills in defaults, rejects a wait for the caller's own hold, and notifies the listeners.
+ *
+ * <p>Anything that is thrown between a grant and its return ends the lease, which would otherwise be renewed for no
+ * caller. That includes {@code wrap}, which builds the caller's result.
+ */
 final class Acquirer {
     private final Leases leases;
     private final Queries queries;
@@ -21,22 +27,22 @@ final class Acquirer {
         this.waitLimits = new WaitLimits(settings.maxWaitingRequests());
     }
 
-    Lease acquire(Target target, Options options) throws InterruptedException {
+    <T> T acquire(Target target, Options options, Function<Lease, T> wrap) throws InterruptedException {
         if (Thread.interrupted()) {
             throw new InterruptedException();
         }
-        return run(target, options, Futures::get);
+        return run(target, options, Futures::get, wrap);
     }
 
-    Lease acquireUninterruptibly(Target target, Options options) {
+    <T> T acquireUninterruptibly(Target target, Options options, Function<Lease, T> wrap) {
         try {
-            return run(target, options, Futures::join);
+            return run(target, options, Futures::join, wrap);
         } catch (InterruptedException e) {
             throw new AssertionError("join ignores interrupts", e);
         }
     }
 
-    Lease adopt(Target target, String token) {
+    Hold adopt(Target target, String token) {
         leases.checkOpen();
         Outcome outcome = Futures.join(leases.cluster()
                 .call(target.renew(token, Map.of()), target.grantFor(token))
@@ -46,11 +52,17 @@ final class Acquirer {
         Options options =
                 Options.DEFAULTS.with("owner", response.body().text("owner")).with("once", Map.of());
         var lease = new Lease(leases, target, options, response);
-        lease.begin();
-        return lease;
+        try {
+            lease.begin();
+            return new Hold(lease);
+        } catch (Throwable e) {
+            lease.abandon(); // The caller still has the token, and may try again.
+            throw e;
+        }
     }
 
-    private Lease run(Target target, Options options, Attempt.Blocker blocker) throws InterruptedException {
+    private <T> T run(Target target, Options options, Attempt.Blocker blocker, Function<Lease, T> wrap)
+            throws InterruptedException {
         target.checkSupports(options);
         List<Lease> current = CurrentHolds.innermostFirst()
                 .map(Hold::lease)
@@ -61,9 +73,18 @@ final class Acquirer {
         }
         var attempt =
                 new Attempt(leases, waitLimits, settings.longPollMs(), target, withDefaults(options, current), blocker);
-        return target.isSession() || settings.listeners().isEmpty()
-                ? attempt.run()
-                : observe(attempt, options.metricsPattern());
+        boolean isObserved = !target.isSession() && !settings.listeners().isEmpty();
+        long began = System.nanoTime();
+        Lease lease = isObserved ? observeAttempt(attempt, options.metricsPattern(), began) : attempt.run();
+        try {
+            if (isObserved) {
+                observeLease(lease, options.metricsPattern(), began);
+            }
+            return wrap.apply(lease);
+        } catch (Throwable e) {
+            lease.discard();
+            throw e;
+        }
     }
 
     private Options withDefaults(Options options, List<Lease> current) {
@@ -119,15 +140,16 @@ final class Acquirer {
         }
     }
 
-    private Lease observe(Attempt attempt, String pattern) throws InterruptedException {
-        long began = System.nanoTime();
-        Lease lease;
+    private Lease observeAttempt(Attempt attempt, String pattern, long began) throws InterruptedException {
         try {
-            lease = attempt.run();
+            return attempt.run();
         } catch (RuntimeException | InterruptedException e) {
             tell(it -> it.onNotAcquired(pattern, since(began), e));
             throw e;
         }
+    }
+
+    private void observeLease(Lease lease, String pattern, long began) {
         long granted = System.nanoTime();
         tell(it -> it.onAcquired(pattern, since(began)));
         Futures.always(lease.ended(), () -> tell(it -> it.onEnded(pattern, since(granted))));
@@ -135,7 +157,6 @@ final class Acquirer {
                 lease.stopSignal(),
                 () -> tell(it ->
                         it.onLost(pattern, Futures.join(lease.stopSignal()).reason())));
-        return lease;
     }
 
     private void tell(Consumer<LockListener> event) {

@@ -82,14 +82,21 @@ final class Attempt {
 
     Lease run() throws InterruptedException {
         var finished = new CompletableFuture<Boolean>();
-        leases.finishBeforeClose(finished);
-        try {
-            checkNotCancelled();
-            return begin(grantOf(options.waitMs() > 0 ? waitInTurn() : tryOnce()));
-        } finally {
-            abandonToken();
+        var left = new CompletableFuture<Boolean>();
+        scheduler.always(left, () -> {
+            var unused = abandonToken();
             cancellation.complete(true);
             finished.complete(true);
+        });
+        try {
+            leases.finishBeforeClose(finished);
+            checkNotCancelled();
+            return begin(grantOf(options.waitMs() > 0 ? waitInTurn() : tryOnce()));
+        } catch (RuntimeException | InterruptedException e) {
+            Futures.join(abandonToken());
+            throw e;
+        } finally {
+            left.complete(true); // This works after any error, and cannot throw after a grant.
         }
     }
 
@@ -278,13 +285,13 @@ final class Attempt {
         Target granted = target.granted(grant.body());
         var lease = new Lease(leases, granted, options, renewIfLate(granted, grant));
         inDoubt = false;
-        lease.begin();
         try {
+            lease.begin();
             checkNotCancelled(); // A closing client may have missed this lease.
             lease.check();
             return lease;
-        } catch (RuntimeException e) {
-            Futures.join(scheduler.firstOf(scheduler.now() + Release.BRIEF_MS, lease.release(Release.Mode.PLAIN)));
+        } catch (Throwable e) {
+            lease.discard();
             throw e;
         }
     }
@@ -316,19 +323,20 @@ final class Attempt {
     }
 
     private void newToken() {
-        abandonToken();
+        Futures.join(abandonToken());
         byte[] bytes = new byte[16];
         RANDOM.nextBytes(bytes);
         token = HexFormat.of().formatHex(bytes);
         inDoubt = true;
     }
 
-    private void abandonToken() {
+    private CompletableFuture<?> abandonToken() {
         exchanges.forEach(Exchange::hangUp);
-        if (inDoubt && !target.isSession()) {
-            Futures.join(new Release(leases, target, token, options.sessionLease()).abandon());
-        }
+        CompletableFuture<?> release = inDoubt && !target.isSession()
+                ? new Release(leases, target, token, options.sessionLease()).abandon()
+                : CompletableFuture.completedFuture(true);
         inDoubt = false;
+        return release;
     }
 
     private Outcome outcomeOf(Call call) throws InterruptedException {

@@ -3,11 +3,11 @@ package holdfast.client;
 import holdfast.client.internal.concurrent.Futures;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * A granted lock. It is renewed until it is closed or lost, even if the object is dropped. Any thread may use and close
@@ -19,7 +19,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
 public class Hold implements AutoCloseable {
     private final Lease lease;
     private final Map<Object, Thread> threadsToInterrupt = new HashMap<>();
-    private final AtomicBoolean closed = new AtomicBoolean();
+    private volatile boolean isClosed;
 
     Hold(Lease lease) {
         this.lease = lease;
@@ -137,7 +137,7 @@ public class Hold implements AutoCloseable {
         synchronized (threadsToInterrupt) {
             threadsToInterrupt.put(scope, Thread.currentThread());
         }
-        Futures.always(lease.stopSignal(), this::interruptThreads);
+        lease.scheduler().always(lease.stopSignal(), this::interruptThreads);
         return () -> {
             synchronized (threadsToInterrupt) {
                 threadsToInterrupt.remove(scope);
@@ -200,7 +200,7 @@ public class Hold implements AutoCloseable {
      * @throws UnreachableException if it is unknown whether the run counts
      */
     public void complete() {
-        Futures.join(release(lease.options().isOnce() ? Release.Mode.COMPLETE : Release.Mode.PLAIN));
+        release(lease.options().isOnce() ? Release.Mode.COMPLETE : Release.Mode.PLAIN);
     }
 
     /**
@@ -211,12 +211,14 @@ public class Hold implements AutoCloseable {
      */
     @Override
     public void close() {
-        Futures.join(release(Release.Mode.PLAIN));
+        release(Release.Mode.PLAIN);
     }
 
     /** Works like {@link #close} without blocking. */
     public CompletionStage<?> closeAsync() {
-        return release(Release.Mode.PLAIN).whenCompleteAsync((released, error) -> {}, lease.scheduler());
+        CompletableFuture<?> release =
+                markClosed() ? lease.release(Release.Mode.PLAIN) : CompletableFuture.completedFuture(true);
+        return release.whenCompleteAsync((released, error) -> {}, lease.scheduler());
     }
 
     @Override
@@ -245,27 +247,33 @@ public class Hold implements AutoCloseable {
     }
 
     boolean isClosed() {
-        return closed.get();
+        return isClosed;
     }
 
     /** Returns whether this was the first call. No interrupt arrives after it. */
     boolean markClosed() {
         synchronized (threadsToInterrupt) {
-            return !closed.getAndSet(true);
+            boolean wasOpen = !isClosed;
+            isClosed = true;
+            return wasOpen;
         }
     }
 
     private void interruptThreads() {
         synchronized (threadsToInterrupt) {
             if (!isClosed()) {
-                threadsToInterrupt.values().stream().distinct().forEach(lease.leases()::interrupt);
+                for (Thread thread : new HashSet<>(threadsToInterrupt.values())) {
+                    lease.leases().interrupt(thread);
+                }
             }
             threadsToInterrupt.clear();
         }
     }
 
-    private CompletableFuture<?> release(Release.Mode mode) {
-        return markClosed() ? lease.release(mode) : CompletableFuture.completedFuture(true);
+    private void release(Release.Mode mode) {
+        if (markClosed()) {
+            lease.releaseAndWait(mode);
+        }
     }
 
     /** Associates a hold with a thread. Closing it does not release the lock. */

@@ -32,6 +32,7 @@ public final class Holdfast implements AutoCloseable {
     private final Duration shutdownTimeout;
 
     Holdfast(Cluster cluster, Settings settings) {
+        Preload.run();
         this.leases = new Leases(cluster);
         this.queries = new Queries(leases);
         this.acquirer = new Acquirer(leases, queries, settings);
@@ -67,7 +68,7 @@ public final class Holdfast implements AutoCloseable {
      * @throws InterruptedException if the thread is interrupted; the call leaves neither a waiter nor a hold behind
      */
     public Hold lock(String name, LockOptions options) throws InterruptedException {
-        return new Hold(acquirer.acquire(Target.lock(name), Options.of(options)));
+        return acquirer.acquire(Target.lock(name), Options.of(options), Hold::new);
     }
 
     /** Acquires an exclusive lock if it is free now. */
@@ -87,7 +88,7 @@ public final class Holdfast implements AutoCloseable {
             throw new IllegalArgumentException("tryLock never waits; call lock to use maxWait");
         }
         try {
-            return Optional.of(new Hold(acquirer.acquireUninterruptibly(Target.lock(name), chosen)));
+            return acquirer.acquireUninterruptibly(Target.lock(name), chosen, lease -> Optional.of(new Hold(lease)));
         } catch (LockBusyException | AlreadyDoneException e) {
             return Optional.empty();
         }
@@ -95,7 +96,7 @@ public final class Holdfast implements AutoCloseable {
 
     /** Waits for up to 64 locks, and acquires all or none. If one lock is lost, the whole hold is lost. */
     public Hold lockAll(Collection<String> names, LockOptions options) throws InterruptedException {
-        return new Hold(acquirer.acquire(Target.locks(names), Options.of(options)));
+        return acquirer.acquire(Target.locks(names), Options.of(options), Hold::new);
     }
 
     /**
@@ -130,27 +131,28 @@ public final class Holdfast implements AutoCloseable {
         if (!chosen.isOnce()) {
             throw new IllegalArgumentException("runOnce requires the oncePer or strictlyOncePer option");
         }
+        Work<Boolean, E> work = it -> {
+            job.run(it);
+            return true;
+        };
         Hold hold;
         try {
             hold = lock(name, chosen);
         } catch (LockBusyException | AlreadyDoneException e) {
             return false;
         }
-        return run(hold, it -> {
-            job.run(it);
-            return true;
-        });
+        return run(hold, work);
     }
 
     /** Takes over a lock with the token from {@link Hold#detach}. The fencing token stays the same. */
     public Hold adopt(String name, String token) {
-        return new Hold(acquirer.adopt(Target.lock(name), token));
+        return acquirer.adopt(Target.lock(name), token);
     }
 
     /** Opens a session: one lease for many locks. See {@link LockOptions#session}. */
     public Session openSession(Duration ttl) {
-        return new Session(acquirer.acquireUninterruptibly(
-                Target.session(), Options.of(LockOptions.ttl(ttl)).orNoWait()));
+        return acquirer.acquireUninterruptibly(
+                Target.session(), Options.of(LockOptions.ttl(ttl)).orNoWait(), Session::new);
     }
 
     /**
@@ -161,8 +163,10 @@ public final class Holdfast implements AutoCloseable {
      *     as JSON
      */
     public Leadership campaign(String election, Object value, LockOptions options) throws InterruptedException {
-        return new Leadership(acquirer.acquire(
-                Target.election(election), Options.of(options).with("value", Json.copy("value", value))));
+        return acquirer.acquire(
+                Target.election(election),
+                Options.of(options).with("value", Json.copy("value", value)),
+                Leadership::new);
     }
 
     /** Returns the current leader of an election. */

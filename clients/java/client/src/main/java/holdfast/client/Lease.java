@@ -1,7 +1,5 @@
 package holdfast.client;
 
-import static java.util.Objects.requireNonNull;
-
 import holdfast.client.internal.concurrent.Futures;
 import holdfast.client.internal.concurrent.Scheduler;
 import holdfast.client.internal.failover.Call;
@@ -15,7 +13,6 @@ import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
@@ -25,6 +22,9 @@ import org.jspecify.annotations.Nullable;
  * <p>The holder must stop before the cluster can grant the lock to another client. The local {@link Deadline} therefore
  * counts from when the last successful request was sent. Every check reads the clock, because timers run late after a
  * process pause. A reported loss is final, even if a renewal succeeds afterwards.
+ *
+ * <p>Ending a lease only completes a future, which works even if the heap is full. The {@link Scheduler} repeats the
+ * steps that follow until they succeed. It also repeats a failed {@link #tick}, so the deadline is always checked.
  *
  * <p>The monitor guards only fields. Nothing waits under it, and no callback runs under it.
  */
@@ -42,7 +42,8 @@ final class Lease {
     private final Set<Lease> members = ConcurrentHashMap.newKeySet();
     private final CompletableFuture<Loss> stopSignal = new CompletableFuture<>();
     private final CompletableFuture<Optional<Loss>> ended = new CompletableFuture<>();
-    private final AtomicReference<@Nullable CompletableFuture<Boolean>> release = new AtomicReference<>();
+    private final CompletableFuture<Release.Mode> releaseRequest = new CompletableFuture<>();
+    private final CompletableFuture<Boolean> released = new CompletableFuture<>();
     private volatile boolean isWork;
     private volatile boolean isHandingOver;
     private volatile boolean isSignalExposed;
@@ -69,15 +70,17 @@ final class Lease {
         this.session = options.sessionLease();
         this.deadline = new Deadline(grant.number("ttl_ms"), session != null, options.renewal());
         deadline.extend(response);
+        scheduler.always(ended, this::cleanUp);
+        scheduler.always(lapse, () -> reportLoss(Futures.join(lapse)));
+        scheduler.always(releaseRequest, this::free);
     }
 
-    /** Starts the renewals. */
+    /** Starts the renewals. If this throws, the caller must end the lease. */
     void begin() {
         leases.add(this);
         if (session != null) {
             session.members.add(this);
         }
-        Futures.always(ended, this::cleanUp);
         tick();
     }
 
@@ -154,7 +157,10 @@ final class Lease {
     }
 
     CompletionStage<LockLostException> whenLost() {
-        return stopSignal.thenApplyAsync(this::exception, scheduler);
+        var lost = new CompletableFuture<LockLostException>();
+        Runnable report = () -> lost.complete(exception(Futures.join(stopSignal)));
+        scheduler.always(stopSignal, () -> scheduler.execute(report));
+        return lost;
     }
 
     LockLostException exception(Loss loss) {
@@ -253,13 +259,40 @@ final class Lease {
 
     /** Stops the renewals, and frees the lease in the cluster. Only the first call counts. */
     CompletableFuture<Boolean> release(Release.Mode mode) {
-        var result = new CompletableFuture<Boolean>();
-        if (release.compareAndSet(null, result)) {
-            leases.finishBeforeClose(result);
-            endWithoutLoss();
-            new Release(leases, target, token, session).free(this, mode, result);
+        releaseRequest.complete(mode);
+        return released;
+    }
+
+    /** The wait has a limit of its own, because the release may lack memory that only the caller can free. */
+    void releaseAndWait(Release.Mode mode) {
+        releaseRequest.complete(mode);
+        awaitRelease(leases.cluster().timeoutMs());
+        awaitRelease(2 * Release.BRIEF_MS);
+        if (!released.isDone()) {
+            throw new UnreachableException("the release has not finished, and continues in the background", true);
         }
-        return requireNonNull(release.get());
+        Futures.join(released);
+    }
+
+    /** Releases a lease that its caller will not get. It never throws, so that the caller sees the original error. */
+    void discard() {
+        releaseInBackground();
+        try {
+            awaitRelease(Release.BRIEF_MS);
+        } catch (Throwable ignored) {
+            // The release continues in the background.
+        }
+    }
+
+    /** Stops the renewals, and leaves the lease to expire. */
+    void abandon() {
+        ended.complete(Optional.empty());
+    }
+
+    private void awaitRelease(long timeoutMs) {
+        if (!released.isDone()) {
+            Futures.join(scheduler.firstOf(scheduler.now() + timeoutMs, released));
+        }
     }
 
     @SuppressWarnings("FutureReturnValueIgnored") // A release logs its own failure.
@@ -288,6 +321,12 @@ final class Lease {
         return leases.cluster().call(target.renew(token, fields), target.grantFor(token), until);
     }
 
+    private void free() {
+        leases.finishBeforeClose(released);
+        endWithoutLoss();
+        new Release(leases, target, token, session).free(this, Futures.join(releaseRequest), released);
+    }
+
     private void endWithoutLoss() {
         if (isInForce()) {
             ended.complete(Optional.empty());
@@ -297,8 +336,8 @@ final class Lease {
     private void expire(Loss loss) {
         if (loss.reason() != LossReason.DEADLINE || options.renewal() == Renewal.UNTIL_DEADLINE) {
             ended.complete(Optional.of(loss));
-        } else if (lapse.complete(loss)) {
-            reportLoss(loss);
+        } else {
+            lapse.complete(loss);
         }
     }
 
@@ -353,19 +392,16 @@ final class Lease {
 
     private void tick() {
         if (isInForce()) {
-            startDueRenewal()
-                    .ifPresent(
-                            call -> Futures.always(call.outcome(), () -> finishRenewal(Futures.join(call.outcome()))));
+            startDueRenewal();
+            pendingRenewal().ifPresent(call -> scheduler.always(call.outcome(), () -> finishRenewal(call)));
             setAlarm();
         }
     }
 
-    private synchronized Optional<Call> startDueRenewal() {
-        if (renewal != null || scheduler.now() < deadline.nextRenewal()) {
-            return Optional.empty();
+    private synchronized void startDueRenewal() {
+        if (renewal == null && scheduler.now() >= deadline.nextRenewal()) {
+            renewal = sendDueRenewal();
         }
-        renewal = sendDueRenewal();
-        return Optional.of(renewal);
     }
 
     private synchronized Call sendDueRenewal() {
@@ -379,13 +415,16 @@ final class Lease {
         return sendRenewal(Map.of("ttl_ms", ttlMs), roundEnd);
     }
 
-    private void finishRenewal(Outcome outcome) {
+    private void finishRenewal(Call call) {
+        Outcome outcome = Futures.join(call.outcome());
         apply(outcome);
         synchronized (this) {
-            renewal = null;
-            renewalError = Errors.describe(outcome);
-            if (!(outcome instanceof Outcome.Success)) {
-                deadline.postponeRenewal(scheduler.now());
+            if (renewal == call) {
+                renewalError = Errors.describe(outcome);
+                if (!(outcome instanceof Outcome.Success)) {
+                    deadline.postponeRenewal(scheduler.now());
+                }
+                renewal = null;
             }
         }
         setAlarm();
@@ -408,31 +447,40 @@ final class Lease {
         members.stream().filter(it -> it.fence() == fence).forEach(it -> it.lose(LossReason.FORCED));
     }
 
+    /** The old alarm stays if the new one cannot be scheduled. */
     private synchronized void setAlarm() {
-        if (alarm != null) {
-            alarm.cancel();
-        }
+        Scheduler.Alarm old = alarm;
         long next = renewal == null ? Math.min(deadline.nextRenewal(), end()) : end();
         alarm = ended.isDone() ? null : scheduler.at(next, this::tick);
+        if (old != null) {
+            old.cancel();
+        }
     }
 
     private synchronized Optional<Call> pendingRenewal() {
         return Optional.ofNullable(renewal);
     }
 
+    /** A loss is reported without a lambda, for the reason that {@link Preload} gives. */
     private void cleanUp() {
         setAlarm();
-        pendingRenewal().ifPresent(Call::giveUp);
-        members.forEach(it -> it.lose(LossReason.SESSION));
+        Optional<Call> pending = pendingRenewal();
+        if (pending.isPresent()) {
+            pending.get().giveUp();
+        }
+        for (Lease member : members) {
+            member.lose(LossReason.SESSION);
+        }
         if (session != null) {
             session.members.remove(this);
         }
-        Futures.join(ended).ifPresent(loss -> {
-            reportLoss(loss);
+        Optional<Loss> loss = Futures.join(ended);
+        if (loss.isPresent()) {
+            reportLoss(loss.get());
             if (isOverLimit()) {
                 releaseInBackground();
             }
-        });
+        }
         leases.remove(this);
     }
 }

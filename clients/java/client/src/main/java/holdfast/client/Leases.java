@@ -1,8 +1,7 @@
 package holdfast.client;
 
-import static java.lang.System.Logger.Level.WARNING;
-
 import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.concurrent.Log;
 import holdfast.client.internal.concurrent.Scheduler;
 import holdfast.client.internal.failover.Cluster;
 import java.util.Map;
@@ -17,8 +16,6 @@ import org.jspecify.annotations.Nullable;
 /** The leases, waits and watches that a client has open, and the order in which they end when it closes. */
 @SuppressWarnings("CollectionUndefinedEquality") // Futures are meant to be compared by identity.
 final class Leases {
-    private static final System.Logger LOG = System.getLogger("holdfast");
-
     private final Cluster cluster;
     private final Set<Lease> open = ConcurrentHashMap.newKeySet();
     private final Map<String, Integer> countByOwner = new ConcurrentHashMap<>();
@@ -46,8 +43,9 @@ final class Leases {
     }
 
     void remove(Lease lease) {
-        open.remove(lease);
-        countByOwner.computeIfPresent(lease.owner(), (owner, count) -> count == 1 ? null : count - 1);
+        if (open.remove(lease)) {
+            countByOwner.computeIfPresent(lease.owner(), (owner, count) -> count == 1 ? null : count - 1);
+        }
         if (lease.target().isSession()) {
             cancellations.forEach((cancellation, session) -> {
                 if (session.equals(Optional.of(lease))) {
@@ -107,7 +105,7 @@ final class Leases {
 
     /** Logs on a worker thread, so that a blocked logger cannot delay renewals. */
     void warn(String message) {
-        finishBeforeClose(CompletableFuture.runAsync(() -> LOG.log(WARNING, message), scheduler()));
+        finishBeforeClose(CompletableFuture.runAsync(() -> Log.warn(message), scheduler()));
     }
 
     boolean awaitWork(long timeoutMs) {
@@ -124,13 +122,26 @@ final class Leases {
             }
             return;
         }
+        try {
+            signalClose();
+            if (isInsideWork) {
+                new Thread(() -> finishClosing(timeoutMs), "holdfast-close").start();
+            } else {
+                finishClosing(timeoutMs);
+            }
+        } catch (Throwable e) {
+            // Only the first call closes the client, so a worker takes over.
+            scheduler().execute(() -> {
+                signalClose();
+                finishClosing(timeoutMs);
+            });
+            throw e;
+        }
+    }
+
+    private void signalClose() {
         cancellations.keySet().forEach(it -> it.complete(true));
         holds().forEach(it -> it.stopSignal().complete(new Lease.Loss(LossReason.CLOSED, "")));
-        if (isInsideWork) {
-            new Thread(() -> finishClosing(timeoutMs), "holdfast-close").start();
-        } else {
-            finishClosing(timeoutMs);
-        }
     }
 
     private void finishClosing(long timeoutMs) {
@@ -150,7 +161,9 @@ final class Leases {
 
     private boolean awaitAll(Stream<? extends CompletableFuture<?>> futures, long timeoutMs) {
         var all = CompletableFuture.allOf(futures.toArray(CompletableFuture<?>[]::new));
-        Futures.join(scheduler().firstOf(scheduler().now() + timeoutMs, all));
+        if (!all.isDone()) {
+            Futures.join(scheduler().firstOf(scheduler().now() + timeoutMs, all));
+        }
         return all.isDone();
     }
 }

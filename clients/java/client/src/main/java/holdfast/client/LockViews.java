@@ -3,6 +3,7 @@ package holdfast.client;
 import java.time.Duration;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -10,13 +11,17 @@ import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReadWriteLock;
+import org.jspecify.annotations.Nullable;
 
-/** The JDK's lock interfaces on top of holds. A thread's state exists only while it holds the lock. */
+/**
+ * The JDK's lock interfaces on top of holds. A thread's state exists only while it holds the lock. Unlocking allocates
+ * nothing before the release, so it works while the heap is full.
+ */
 final class LockViews {
     private static final Duration FOREVER = ChronoUnit.FOREVER.getDuration();
 
     private final Acquirer acquirer;
-    private final Map<Key, Ownership> owned = new ConcurrentHashMap<>();
+    private final Map<Thread, Map<String, Ownership>> owned = new ConcurrentHashMap<>();
 
     LockViews(Acquirer acquirer) {
         this.acquirer = acquirer;
@@ -34,8 +39,6 @@ final class LockViews {
     }
 
     private record Pair(@Override Lock readLock, @Override Lock writeLock) implements ReadWriteLock {}
-
-    private record Key(Thread thread, String name) {}
 
     /** {@code entries} has one item for each call that is not unlocked yet. */
     private record Ownership(Hold hold, Hold.Scope scope, Share share, List<Share> entries) {}
@@ -83,15 +86,18 @@ final class LockViews {
 
         @Override
         public void unlock() {
-            Ownership ownership = owned.get(key());
+            Ownership ownership = ownership();
             if (ownership == null || !ownership.entries().remove(share)) {
                 throw new IllegalMonitorStateException("This thread does not hold the " + target
                         + ". To release in another thread, use Holdfast.lock.");
             }
             if (ownership.entries().isEmpty()) {
-                owned.remove(key());
-                ownership.scope().close();
-                ownership.hold().close();
+                try {
+                    disown();
+                    ownership.scope().close();
+                } finally {
+                    ownership.hold().close();
+                }
             }
         }
 
@@ -110,18 +116,18 @@ final class LockViews {
                 throw new InterruptedException();
             }
             if (!reenter()) {
-                own(acquirer.acquire(target, options.maxWait(wait)));
+                acquirer.acquire(target, options.maxWait(wait), this::own);
             }
         }
 
         private void enterUninterruptibly(Duration wait) {
             if (!reenter()) {
-                own(acquirer.acquireUninterruptibly(target, options.maxWait(wait)));
+                acquirer.acquireUninterruptibly(target, options.maxWait(wait), this::own);
             }
         }
 
         private boolean reenter() {
-            Ownership ownership = owned.get(key());
+            Ownership ownership = ownership();
             if (ownership == null) {
                 return false;
             }
@@ -135,13 +141,33 @@ final class LockViews {
             return true;
         }
 
-        private void own(Lease lease) {
+        private Hold own(Lease lease) {
             var hold = new Hold(lease);
-            owned.put(key(), new Ownership(hold, hold.makeCurrent(), share, new ArrayList<>(List.of(share))));
+            try {
+                var ownership = new Ownership(hold, hold.makeCurrent(), share, new ArrayList<>(List.of(share)));
+                owned.computeIfAbsent(Thread.currentThread(), thread -> new HashMap<>())
+                        .put(target.name(), ownership);
+                return hold;
+            } catch (Throwable e) {
+                hold.markClosed();
+                disown();
+                throw e;
+            }
         }
 
-        private Key key() {
-            return new Key(Thread.currentThread(), target.name());
+        private void disown() {
+            Map<String, Ownership> byName = owned.get(Thread.currentThread());
+            if (byName != null) {
+                byName.remove(target.name());
+                if (byName.isEmpty()) {
+                    owned.remove(Thread.currentThread());
+                }
+            }
+        }
+
+        private @Nullable Ownership ownership() {
+            Map<String, Ownership> byName = owned.get(Thread.currentThread());
+            return byName == null ? null : byName.get(target.name());
         }
     }
 }

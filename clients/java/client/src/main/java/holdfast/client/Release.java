@@ -40,14 +40,14 @@ final class Release {
             return;
         }
         var outcome = send(mode == Mode.COMPLETE ? target.complete(token) : target.release(token));
-        Futures.always(outcome, () -> finish(lease, mode, Futures.join(outcome), result));
+        scheduler.always(outcome, () -> finish(lease, mode, Futures.join(outcome), result));
     }
 
     /** Abandons an attempt whose grant may be in flight. The future completes within {@link #BRIEF_MS}. */
     CompletableFuture<?> abandon() {
         Request request = target.releaseRest(token);
         var outcome = send(request);
-        Futures.always(outcome, () -> {
+        scheduler.always(outcome, () -> {
             // The release can overtake the acquire that it undoes.
             if (Futures.join(outcome).code().equals("not_holder")) {
                 repeatLater(request);
@@ -81,14 +81,14 @@ final class Release {
             return;
         }
         var freed = scheduler.firstOf(scheduler.now() + BRIEF_MS, send(target.releaseRest(token)));
-        Futures.always(freed, () -> result.completeExceptionally(error));
+        scheduler.always(freed, () -> result.completeExceptionally(error));
     }
 
     private CompletableFuture<Outcome> send(Request request) {
         var outcome = leases.cluster()
                 .call(request, response -> response.isTrue("released") || response.isTrue("ended"))
                 .outcome();
-        Futures.always(outcome, () -> {
+        scheduler.always(outcome, () -> {
             // A lock in a session does not expire, so its release is retried while the session is open.
             if (Futures.join(outcome) instanceof Outcome.Failure && session != null && session.isInForce()) {
                 repeatLater(request);

@@ -1,8 +1,6 @@
 package holdfast.client;
 
-import holdfast.client.internal.concurrent.Futures;
 import java.util.concurrent.CompletionStage;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * One lease for many locks, which join it with {@link LockOptions#session}. Closing or losing the session releases all
@@ -10,7 +8,7 @@ import java.util.concurrent.atomic.AtomicBoolean;
  */
 public final class Session implements AutoCloseable {
     private final Lease lease;
-    private final AtomicBoolean closed = new AtomicBoolean();
+    private boolean isClosed;
 
     Session(Lease lease) {
         this.lease = lease;
@@ -38,9 +36,16 @@ public final class Session implements AutoCloseable {
      */
     @Override
     public void close() {
-        if (!closed.getAndSet(true)) {
-            Futures.join(lease.release(Release.Mode.PLAIN));
+        if (markClosed()) {
+            lease.releaseAndWait(Release.Mode.PLAIN);
         }
+    }
+
+    /** Returns whether this was the first call. */
+    private synchronized boolean markClosed() {
+        boolean wasOpen = !isClosed;
+        isClosed = true;
+        return wasOpen;
     }
 
     Lease lease() {

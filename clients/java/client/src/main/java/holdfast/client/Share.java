@@ -2,6 +2,8 @@ package holdfast.client;
 
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
+import org.jspecify.annotations.Nullable;
 
 /** The part of a lock that a hold occupies. Without a semaphore, permits and limit are 0. */
 record Share(boolean shared, int permits, int limit) {
@@ -27,6 +29,20 @@ record Share(boolean shared, int permits, int limit) {
             return permits + others.stream().mapToInt(Share::permits).sum() <= limit;
         }
         return others.stream().allMatch(it -> shared && it.shared);
+    }
+
+    // The generated method would keep the class loader in a JDK cache.
+    @Override
+    public boolean equals(@Nullable Object other) {
+        return other instanceof Share share
+                && shared == share.shared
+                && permits == share.permits
+                && limit == share.limit;
+    }
+
+    @Override
+    public int hashCode() {
+        return Objects.hash(shared, permits, limit);
     }
 
     Map<String, Object> fields() {

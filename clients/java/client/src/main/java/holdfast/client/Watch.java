@@ -46,12 +46,12 @@ public final class Watch implements AutoCloseable {
 
     static Watch open(Leases leases, String prefix, OptionalLong since) throws InterruptedException {
         var watch = new Watch(leases, prefix, since);
-        Futures.always(watch.closed, watch::disconnect);
+        watch.scheduler.always(watch.closed, watch::disconnect);
         try {
             leases.checkOpen();
             watch.connect();
             return watch;
-        } catch (RuntimeException | InterruptedException e) {
+        } catch (Throwable e) {
             watch.close();
             throw e;
         }

@@ -17,6 +17,7 @@ import java.net.ServerSocket;
 import java.nio.file.Path;
 import java.util.UUID;
 import java.util.concurrent.Executors;
+import java.util.concurrent.FutureTask;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -59,6 +60,28 @@ class NetworkTest {
             }
             assertThat(visit("http://locks.test:" + first.getPort())).contains("served");
             assertThat(balancer.count("Host: ")).isPositive().isEqualTo(balancer.count("Host: locks.test:"));
+        }
+    }
+
+    @Test
+    void aPoolWhoseThreadDiedBeforeItsFirstResponseIsReplaced() throws Exception {
+        var group = new ThreadGroup("pools");
+        var building = new FutureTask<>(Nodes.shared()::client);
+        new Thread(group, building).start();
+        try (var locks = building.get()) {
+            var selectors = Thread.getAllStackTraces().keySet().stream()
+                    .filter(it ->
+                            group.equals(it.getThreadGroup()) && it.getName().endsWith("-SelectorManager"))
+                    .toList();
+            assertThat(selectors).hasSize(2);
+            Hold held = locks.lock(UUID.randomUUID().toString(), LockOptions.ttl(ofHours(1)));
+            for (Thread selector : selectors) {
+                selector.interrupt();
+                selector.join();
+            }
+            held.renew(ofHours(1));
+            held.close();
+            assertThat(locks.state(held.name()).isHeld()).isFalse();
         }
     }
 

@@ -1,7 +1,5 @@
 package holdfast.client.internal.concurrent;
 
-import static java.lang.System.Logger.Level.WARNING;
-
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -23,14 +21,17 @@ public final class Futures {
 
     private Futures() {}
 
-    /** Runs the action when the future completes, normally or exceptionally. */
+    /**
+     * Runs the action once when the future completes, normally or exceptionally. An action that allocates and must not
+     * be lost needs {@link Scheduler#always}.
+     */
     @SuppressWarnings("FutureReturnValueIgnored")
     public static void always(CompletableFuture<?> future, Runnable action) {
         future.whenComplete((value, error) -> {
             try {
                 action.run();
-            } catch (RuntimeException e) {
-                System.getLogger("holdfast").log(WARNING, "A callback failed", e);
+            } catch (Throwable e) {
+                Log.warn("A callback failed", e);
             }
         });
     }

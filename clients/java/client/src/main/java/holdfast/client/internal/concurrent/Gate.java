@@ -1,26 +1,26 @@
 package holdfast.client.internal.concurrent;
 
-import java.util.HashSet;
-import java.util.LinkedHashSet;
-import java.util.Optional;
-import java.util.Set;
+import java.util.Comparator;
+import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
 
-/** A fair semaphore whose waiters need no thread. */
+/** A fair semaphore whose waiters need no thread. Leaving it allocates nothing, so a full heap costs no permit. */
 public final class Gate {
     private final int capacity;
-    private final Set<Ticket> inside = new HashSet<>();
-    private final Set<Ticket> queue = new LinkedHashSet<>();
+    private final TreeSet<Ticket> queue = new TreeSet<>(Comparator.comparingLong(it -> it.number));
+    private int inside;
+    private long ticketCount;
 
     public Gate(int capacity) {
         this.capacity = capacity;
     }
 
     public synchronized Ticket enter() {
-        var ticket = new Ticket();
-        if (inside.size() < capacity) {
-            inside.add(ticket);
+        var ticket = new Ticket(ticketCount++);
+        if (inside < capacity) {
             ticket.admitted.complete(true);
+            inside++;
         } else {
             queue.add(ticket);
         }
@@ -32,23 +32,34 @@ public final class Gate {
     }
 
     public synchronized boolean isEmpty() {
-        return inside.isEmpty();
+        return inside == 0;
     }
 
-    private synchronized Optional<Ticket> replace(Ticket leaving) {
-        queue.remove(leaving);
-        if (!inside.remove(leaving) || queue.isEmpty()) {
-            return Optional.empty();
+    /** Returns the ticket that gets the permit. */
+    private synchronized @Nullable Ticket replace(Ticket leaving) {
+        boolean hadPermit = !leaving.isClosed && !queue.remove(leaving);
+        leaving.isClosed = true;
+        if (!hadPermit) {
+            return null;
         }
-        Ticket next = queue.iterator().next();
+        if (queue.isEmpty()) {
+            inside--;
+            return null;
+        }
+        Ticket next = queue.first();
         queue.remove(next);
-        inside.add(next);
-        return Optional.of(next);
+        return next;
     }
 
     /** A permit, or a place in the queue for one. */
     public final class Ticket implements AutoCloseable {
         private final CompletableFuture<Boolean> admitted = new CompletableFuture<>();
+        private final long number;
+        private boolean isClosed;
+
+        private Ticket(long number) {
+            this.number = number;
+        }
 
         public CompletableFuture<Boolean> admitted() {
             return admitted;
@@ -56,7 +67,10 @@ public final class Gate {
 
         @Override
         public void close() {
-            replace(this).ifPresent(next -> next.admitted.complete(true));
+            Ticket next = replace(this);
+            if (next != null) {
+                next.admitted.complete(true);
+            }
         }
     }
 }

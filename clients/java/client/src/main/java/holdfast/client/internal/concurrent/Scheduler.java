@@ -1,7 +1,5 @@
 package holdfast.client.internal.concurrent;
 
-import static java.lang.System.Logger.Level.WARNING;
-
 import java.util.Arrays;
 import java.util.Comparator;
 import java.util.TreeSet;
@@ -18,26 +16,42 @@ import org.jspecify.annotations.Nullable;
  * Runs tasks on the client's own platform threads, which a busy application cannot occupy.
  *
  * <p>Times are milliseconds on a clock that can jump forward, which the JDK's schedulers would not notice.
+ *
+ * <p>The application may run out of memory or threads at any point, and recover. A task that throws, or whose worker
+ * cannot start, is therefore run again after a pause, so every task must be safe to repeat. The timer and the queue of
+ * these retries work without allocating.
  */
 public final class Scheduler implements Executor {
     /** A time that never comes. A few of them can be added without an overflow. */
     public static final long NEVER = Long.MAX_VALUE / 8;
 
     private static final long TICK_MS = 100;
+    private static final long NANOS_PER_MS = 1_000_000;
+
+    /** How long an idle thread stays, and how long a retired scheduler still repeats tasks. */
+    private static final long LINGER_NANOS = TimeUnit.SECONDS.toNanos(30);
 
     private final LongSupplier nanoClock;
     private final long originNanos;
     private final ThreadPoolExecutor workers = new ThreadPoolExecutor(
             0,
             Integer.MAX_VALUE,
-            30,
-            TimeUnit.SECONDS,
+            LINGER_NANOS,
+            TimeUnit.NANOSECONDS,
             new SynchronousQueue<>(),
             task -> daemon("holdfast-worker", task));
     private final TreeSet<Alarm> alarms =
             new TreeSet<>(Comparator.<Alarm>comparingLong(it -> it.time).thenComparingLong(it -> it.number));
     private long alarmCount;
     private @Nullable Thread timer;
+    private long timerNeededNanos;
+    private boolean isRetired;
+    private long retiredNanos;
+    private @Nullable Step firstRetry;
+    private @Nullable Step lastRetry;
+
+    private final Step warning = new Step(this::warn, workers);
+    private volatile @Nullable Throwable lastError;
 
     public Scheduler(LongSupplier nanoClock) {
         this.nanoClock = nanoClock;
@@ -48,63 +62,137 @@ public final class Scheduler implements Executor {
         return TimeUnit.NANOSECONDS.toMillis(nanoClock.getAsLong() - originNanos);
     }
 
+    /** Runs a task on a worker, as soon as one can start. */
     @Override
     public void execute(Runnable task) {
-        workers.execute(task);
+        new Step(task, workers).start();
     }
 
-    /** Schedules a task, which must not block. */
+    /** Schedules a task, which must not block. If this throws, nothing is scheduled. */
     public synchronized Alarm at(long time, Runnable task) {
-        var alarm = new Alarm(time, alarmCount++, task);
+        boolean isSoon = time < now() + TICK_MS;
+        var alarm = new Alarm(time, alarmCount++, new Step(task, null));
+        startTimer();
         alarms.add(alarm);
-        if (timer == null) {
-            timer = daemon("holdfast-timer", this::runAlarms);
-            timer.start();
-        } else if (time < now() + TICK_MS) {
+        if (isSoon) {
             LockSupport.unpark(timer);
         }
         return alarm;
     }
 
+    /** Runs a task, which must not block, when the future completes normally or exceptionally. */
+    public void always(CompletableFuture<?> future, Runnable task) {
+        Futures.always(future, new Step(task, null));
+    }
+
     /** Returns a future that completes normally at the deadline, or as soon as one of the events has ended. */
     public CompletableFuture<Boolean> firstOf(long deadline, CompletableFuture<?>... events) {
         var timeout = new CompletableFuture<Boolean>();
-        Alarm alarm = at(deadline, () -> timeout.complete(true));
         CompletableFuture<?>[] all = Arrays.copyOf(events, events.length + 1);
         all[events.length] = timeout;
         CompletableFuture<Boolean> first = CompletableFuture.anyOf(all).handle((value, error) -> true);
-        Futures.always(first, alarm::cancel);
+        Alarm alarm = at(deadline, () -> timeout.complete(true));
+        try {
+            Futures.always(first, alarm::cancel);
+        } catch (Throwable e) {
+            alarm.cancel();
+            throw e;
+        }
         return first;
     }
 
     /** Lets each thread end as soon as it is idle. */
-    public void retire() {
+    public synchronized void retire() {
+        isRetired = true;
+        retiredNanos = System.nanoTime();
         workers.setKeepAliveTime(1, TimeUnit.MILLISECONDS);
     }
 
-    private void runAlarms() {
-        for (Runnable step = nextStep(); step != null; step = nextStep()) {
-            try {
-                step.run();
-            } catch (RuntimeException | Error e) {
-                // All leases depend on this thread.
-                System.getLogger("holdfast").log(WARNING, "A timer task failed", e);
-            }
+    private synchronized void startTimer() {
+        timerNeededNanos = System.nanoTime();
+        if (timer == null) {
+            Thread thread = daemon("holdfast-timer", this::runTimer);
+            thread.start();
+            timer = thread;
+            LockSupport.unpark(thread); // The timer cannot load this class while the heap is full.
         }
     }
 
-    private synchronized @Nullable Runnable nextStep() {
-        if (alarms.isEmpty()) {
+    private void runTimer() {
+        while (keepsTimer()) {
+            long pauseMs = TICK_MS;
+            try {
+                pauseMs = startDueStep();
+            } catch (Throwable ignored) {
+                // The clock has failed, and is read again after the pause.
+            }
+            LockSupport.parkNanos(pauseMs * NANOS_PER_MS);
+        }
+    }
+
+    /** An idle timer lingers, because a task that fails on another thread may be unable to start a new timer. */
+    private synchronized boolean keepsTimer() {
+        if (!alarms.isEmpty() || firstRetry != null) {
+            timerNeededNanos = System.nanoTime();
+        } else if (isRetired || System.nanoTime() - timerNeededNanos > LINGER_NANOS) {
             timer = null;
-            return null;
         }
-        Alarm first = alarms.first();
-        long leftMs = first.time - now();
-        if (leftMs > 0) {
-            return () -> LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(Math.min(leftMs, TICK_MS)));
+        return timer != null;
+    }
+
+    /** Returns how long the timer may pause. Alarms come first, so that no deadline waits behind the retries. */
+    private long startDueStep() {
+        Step step;
+        synchronized (this) {
+            long leftMs = alarms.isEmpty() ? TICK_MS : alarms.first().time - now();
+            if (leftMs <= 0) {
+                step = alarms.first().step;
+                alarms.remove(alarms.first());
+            } else if (firstRetry != null && System.nanoTime() - firstRetry.retryNanos >= 0) {
+                step = firstRetry;
+                firstRetry = step.next;
+                lastRetry = firstRetry == null ? null : lastRetry;
+                step.next = null;
+            } else {
+                return Math.min(leftMs, TICK_MS);
+            }
         }
-        alarms.remove(first);
-        return first.task;
+        step.start();
+        return 0;
+    }
+
+    private synchronized void retryLater(Step step, Throwable error) {
+        if (isRetired && System.nanoTime() - retiredNanos > LINGER_NANOS) {
+            return;
+        }
+        enqueue(step);
+        if (!step.hasFailed && step != warning) {
+            step.hasFailed = true;
+            lastError = error;
+            enqueue(warning);
+        }
+        try {
+            startTimer();
+        } catch (Throwable ignored) {
+            // The next alarm starts it.
+        }
+    }
+
+    private synchronized void enqueue(Step step) {
+        if (step.next != null || step == lastRetry) {
+            return;
+        }
+        step.retryNanos = System.nanoTime() + TICK_MS * NANOS_PER_MS;
+        if (lastRetry == null) {
+            firstRetry = step;
+        } else {
+            lastRetry.next = step;
+        }
+        lastRetry = step;
+    }
+
+    private void warn() {
+        Log.warn("A background task failed, and is being retried", lastError);
     }
 
     private static Thread daemon(String name, Runnable task) {
@@ -113,19 +201,59 @@ public final class Scheduler implements Executor {
         return thread;
     }
 
+    /** A task that is repeated until it returns normally. It is its own link in the queue of retries. */
+    private final class Step implements Runnable {
+        private final Runnable task;
+        private final @Nullable Executor executor;
+        private volatile boolean isCancelled;
+        private boolean hasFailed;
+        private long retryNanos;
+        private @Nullable Step next;
+
+        /** Without an executor, the task runs on the thread that starts it. */
+        Step(Runnable task, @Nullable Executor executor) {
+            this.task = task;
+            this.executor = executor;
+        }
+
+        void start() {
+            if (executor == null) {
+                run();
+                return;
+            }
+            try {
+                executor.execute(this);
+            } catch (Throwable e) {
+                retryLater(this, e);
+            }
+        }
+
+        @Override
+        public void run() {
+            try {
+                if (!isCancelled) {
+                    task.run();
+                }
+            } catch (Throwable e) {
+                retryLater(this, e);
+            }
+        }
+    }
+
     /** A scheduled task. */
     public final class Alarm {
         private final long time;
         private final long number;
-        private final Runnable task;
+        private final Step step;
 
-        private Alarm(long time, long number, Runnable task) {
+        private Alarm(long time, long number, Step step) {
             this.time = time;
             this.number = number;
-            this.task = task;
+            this.step = step;
         }
 
         public void cancel() {
+            step.isCancelled = true;
             synchronized (Scheduler.this) {
                 alarms.remove(this);
             }

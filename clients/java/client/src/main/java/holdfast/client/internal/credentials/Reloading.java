@@ -1,21 +1,28 @@
 package holdfast.client.internal.credentials;
 
-import static java.lang.System.Logger.Level.WARNING;
-
+import holdfast.client.internal.concurrent.Log;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.attribute.BasicFileAttributes;
 import java.util.Arrays;
 import java.util.List;
+import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
-/** A value that is read again when its files change. While they are unusable, the last good value stays. */
+/**
+ * A value that is read again when its files change. While they are unusable, the last good value stays. A failed read
+ * is retried, because its cause may lie outside the files, such as a shortage of file descriptors.
+ */
 public final class Reloading<T> implements Supplier<T> {
+    private static final long RETRY_AFTER_NANOS = TimeUnit.SECONDS.toNanos(1);
+
     private final List<Path> files;
     private final Supplier<T> reader;
     private List<Object> versions;
     private T value;
+    private boolean hasFailed;
+    private long failedNanos;
 
     /** The reader throws {@link IllegalArgumentException} for unusable files. */
     Reloading(List<Path> files, Supplier<T> reader) {
@@ -31,12 +38,21 @@ public final class Reloading<T> implements Supplier<T> {
     }
 
     private synchronized T update(List<Object> current) {
-        if (!current.equals(versions)) {
+        boolean hasChanged = !current.equals(versions);
+        if (hasChanged || (hasFailed && System.nanoTime() - failedNanos >= RETRY_AFTER_NANOS)) {
             versions = current;
             try {
                 value = reader.get();
-            } catch (IllegalArgumentException e) {
-                System.getLogger("holdfast").log(WARNING, e.getMessage() + ". The last good credentials stay in use.");
+                hasFailed = false;
+            } catch (RuntimeException | Error e) {
+                hasFailed = true;
+                failedNanos = System.nanoTime();
+                if (hasChanged) {
+                    String cause = e instanceof IllegalArgumentException
+                            ? e.getMessage()
+                            : "Reading " + files + " failed: " + e;
+                    Log.warn(cause + ". The last good credentials stay in use.");
+                }
             }
         }
         return value;

@@ -26,6 +26,7 @@ public final class Call {
     private final Retries retries;
     private final CompletableFuture<Outcome> outcome = new CompletableFuture<>();
     private final Set<Exchange> open = ConcurrentHashMap.newKeySet();
+    private final Runnable nextTry = this::enqueue;
 
     Call(Cluster cluster, Request request, Predicate<Json> usable, long deadline) {
         this.cluster = cluster;
@@ -46,13 +47,18 @@ public final class Call {
 
     /** Ends the call with the failures so far. */
     public void giveUp() {
-        Failure summary = retries.summary();
-        outcome.complete(open.isEmpty() ? summary : new Failure(Outcome.Cause.UNKNOWN, summary.detail()));
+        try {
+            Failure summary = retries.summary();
+            outcome.complete(open.isEmpty() ? summary : new Failure(Outcome.Cause.UNKNOWN, summary.detail()));
+        } finally {
+            // Without memory for a summary, the caller must still return, since it may be the one to free some.
+            outcome.complete(Failure.SILENCE);
+        }
     }
 
     void start() {
         Scheduler.Alarm timeout = scheduler.at(deadline, this::giveUp);
-        Futures.always(outcome, () -> {
+        scheduler.always(outcome, () -> {
             timeout.cancel();
             open.forEach(Exchange::hangUp);
         });
@@ -65,17 +71,22 @@ public final class Call {
         }
         Node node = cluster.current();
         Gate.Ticket ticket = node.enter(request.lane());
-        Futures.always(
-                ticket.admitted(),
-                () -> scheduler.execute(() -> {
-                    try (ticket) {
-                        if (node == cluster.current()) {
-                            tryAt(node);
-                        } else {
-                            enqueue();
-                        }
-                    }
-                }));
+        try {
+            scheduler.always(ticket.admitted(), () -> scheduler.execute(() -> useTicket(node, ticket)));
+        } catch (Throwable e) {
+            ticket.close();
+            throw e;
+        }
+    }
+
+    /** If this throws, it keeps the ticket for the scheduler's retry. */
+    private void useTicket(Node node, Gate.Ticket ticket) {
+        if (!outcome.isDone() && node == cluster.current()) {
+            tryAt(node);
+        } else {
+            enqueue();
+        }
+        ticket.close();
     }
 
     private void tryAt(Node node) {
@@ -85,16 +96,17 @@ public final class Call {
             return;
         }
         var failure = new CompletableFuture<Failure>();
-        Futures.always(failure, () -> retry(node, exchange, Futures.join(failure)));
+        scheduler.always(failure, () -> retry(node, exchange, Futures.join(failure)));
         long now = scheduler.now();
         long patienceMs = Math.min(retries.tryTimeoutMs(), partOfTimeLeft(3));
         Scheduler.Alarm moveOn = scheduler.at(now + patienceMs, () -> failure.complete(Failure.SILENCE));
-        Scheduler.Alarm hangUp = scheduler.at(now + Retries.TRY_MAX_MS, exchange::hangUp);
-
-        exchange.run();
-
-        moveOn.cancel();
-        hangUp.cancel();
+        try {
+            Scheduler.Alarm hangUp = scheduler.at(now + Retries.TRY_MAX_MS, exchange::hangUp);
+            exchange.run();
+            hangUp.cancel();
+        } finally {
+            moveOn.cancel();
+        }
         Outcome result = Futures.join(exchange.outcome());
         if (result instanceof Failure failed) {
             open.remove(exchange);
@@ -114,7 +126,7 @@ public final class Call {
             return;
         }
         long pauseMs = failure.retryAfterMs() + Math.min(retries.nextPauseMs(), partOfTimeLeft(10));
-        scheduler.at(scheduler.now() + pauseMs, this::enqueue);
+        scheduler.at(scheduler.now() + pauseMs, nextTry);
     }
 
     /**

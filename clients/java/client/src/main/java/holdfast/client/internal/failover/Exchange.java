@@ -27,6 +27,9 @@ public final class Exchange implements Runnable {
     private static final Set<String> PROOF_OF_CLUSTER =
             Set.of("lease_expired", "lease_released", "lease_forced", "session_expired");
 
+    /** An exchange runs only once, so it must end even if there is no memory to describe its result. */
+    private static final Failure UNPROCESSED = new Failure(Cause.UNKNOWN, "the client could not process the result");
+
     private final CompletableFuture<Outcome> outcome = new CompletableFuture<>();
     private final FutureTask<Transport.Response> task;
     private final Lane lane;
@@ -62,14 +65,19 @@ public final class Exchange implements Runnable {
     }
 
     public void hangUp() {
-        if (task.cancel(true)) {
+        task.cancel(true);
+        if (task.isCancelled()) {
             outcome.complete(Failure.SILENCE);
         }
     }
 
     @Override
     public void run() {
-        task.run();
+        try {
+            task.run();
+        } catch (Throwable e) {
+            outcome.complete(UNPROCESSED);
+        }
     }
 
     Lane lane() {

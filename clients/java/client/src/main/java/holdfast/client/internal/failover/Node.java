@@ -69,10 +69,13 @@ public final class Node {
             var exchange = new Exchange(Lane.BACKGROUND, this::askReadiness, body -> true, scheduler.now());
             long deadline = scheduler.now() + probeTimeout.nextMs(scheduler.now());
             Futures.always(exchange.outcome(), scheduler.at(deadline, exchange::hangUp)::cancel);
-            probe = exchange.outcome().thenApply(outcome -> {
+            var isReady = new CompletableFuture<Boolean>();
+            scheduler.always(exchange.outcome(), () -> {
+                Outcome outcome = Futures.join(exchange.outcome());
                 probeTimeout.update(outcome, scheduler.now());
-                return outcome instanceof Outcome.Success;
+                isReady.complete(outcome instanceof Outcome.Success);
             });
+            probe = isReady;
             scheduler.execute(exchange);
         }
         return probe;

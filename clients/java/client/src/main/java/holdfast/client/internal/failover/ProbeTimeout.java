@@ -24,7 +24,7 @@ final class ProbeTimeout {
     synchronized void update(Outcome outcome, long now) {
         if (outcome instanceof Outcome.Success) {
             misses = 0;
-        } else if (outcome.equals(Outcome.Failure.SILENCE)) {
+        } else if (outcome instanceof Outcome.Failure failure && failure.cause() == Outcome.Cause.TIMEOUT) {
             misses++;
             missedAt = now;
         }

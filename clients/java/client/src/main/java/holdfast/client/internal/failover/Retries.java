@@ -3,6 +3,7 @@ package holdfast.client.internal.failover;
 import holdfast.client.internal.failover.Outcome.Cause;
 import holdfast.client.internal.failover.Outcome.Failure;
 import holdfast.client.internal.http.Request;
+import holdfast.client.internal.http.Transport;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.StringJoiner;
@@ -10,10 +11,8 @@ import java.util.concurrent.ThreadLocalRandom;
 
 /** The failures of one call, and the timeouts and pauses that follow from them. */
 public final class Retries {
-    /**
-     * A node responds within 5 s whatever happens to the cluster. A frozen one does not, so the first try is shorter.
-     */
-    public static final long TRY_MAX_MS = 6000;
+    /** A frozen node never responds, so the first try is shorter. */
+    public static final long TRY_MAX_MS = Transport.RESPONSE_MAX_MS;
 
     static final long PAUSE_MIN_MS = 20;
     private static final long PAUSE_MAX_MS = 500;
@@ -60,10 +59,12 @@ public final class Retries {
 
     /** Whether a certificate was rejected at every node. */
     public synchronized boolean isHopeless() {
-        return failures.values().stream()
-                        .filter(it -> it.cause() == Cause.CERTIFICATE)
-                        .count()
-                == cluster.size();
+        for (Failure failure : failures.values()) {
+            if (failure.cause() != Cause.CERTIFICATE) {
+                return false;
+            }
+        }
+        return failures.size() == cluster.size();
     }
 
     public synchronized boolean mayHaveHappened() {
@@ -76,7 +77,9 @@ public final class Retries {
             return Failure.SILENCE;
         }
         var detail = new StringJoiner("; ");
-        failures.forEach((node, failure) -> detail.add(node + ": " + failure.detail()));
+        for (var failure : failures.entrySet()) {
+            detail.add(failure.getKey() + ": " + failure.getValue().detail());
+        }
         Cause cause = mayHaveHappened ? Cause.UNKNOWN : Cause.NO_EFFECT;
         return new Failure(isHopeless() ? Cause.CERTIFICATE : cause, detail.toString());
     }

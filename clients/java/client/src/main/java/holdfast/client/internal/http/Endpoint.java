@@ -3,6 +3,7 @@ package holdfast.client.internal.http;
 import java.net.URI;
 import java.net.URISyntaxException;
 import java.util.List;
+import java.util.Objects;
 import java.util.regex.Pattern;
 import org.jspecify.annotations.Nullable;
 
@@ -44,5 +45,18 @@ public record Endpoint(String url, @Nullable String userInfo) {
     @Override
     public String toString() {
         return url;
+    }
+
+    // The generated method would keep the class loader in a JDK cache.
+    @Override
+    public boolean equals(@Nullable Object other) {
+        return other instanceof Endpoint endpoint
+                && url.equals(endpoint.url)
+                && Objects.equals(userInfo, endpoint.userInfo);
+    }
+
+    @Override
+    public int hashCode() {
+        return url.hashCode();
     }
 }

@@ -6,7 +6,9 @@ import java.net.http.HttpRequest;
 import java.net.http.HttpResponse;
 import java.net.http.HttpResponse.BodyHandler;
 import java.time.Duration;
-import java.util.Optional;
+import java.util.OptionalLong;
+import java.util.concurrent.Executor;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import org.jspecify.annotations.Nullable;
@@ -14,20 +16,21 @@ import org.jspecify.annotations.Nullable;
 /** One HTTP client. The JDK cannot drop a client's idle connections, so the whole client is replaced. */
 final class Pool {
     private final long openedNanos = System.nanoTime();
+    private final InPlace executor = new InPlace();
     private final HttpClient client;
 
     /** The reference count: one per open request, plus one until the pool is retired. */
     private final AtomicInteger users = new AtomicInteger(1);
 
     private volatile boolean hasResponded;
-    private volatile @Nullable Thread selector;
+    private volatile OptionalLong firstRequestNanos = OptionalLong.empty();
 
     Pool(Consumer<HttpClient.Builder> settings) {
         var builder = HttpClient.newBuilder()
                 .version(HttpClient.Version.HTTP_1_1)
                 .proxy(HttpClient.Builder.NO_PROXY)
                 .connectTimeout(Duration.ofSeconds(6))
-                .executor(this::runInPlace);
+                .executor(executor);
         settings.accept(builder);
         client = builder.build();
     }
@@ -38,13 +41,22 @@ final class Pool {
 
     HttpResponse<String> send(HttpRequest request, BodyHandler<String> handler)
             throws IOException, InterruptedException {
+        if (firstRequestNanos.isEmpty()) {
+            firstRequestNanos = OptionalLong.of(System.nanoTime());
+        }
         HttpResponse<String> response = client.send(request, handler);
         hasResponded = true;
         return response;
     }
 
-    boolean mayHaveConnectionsFrom(long nanoTime) {
-        return hasResponded && nanoTime - openedNanos >= 0;
+    /**
+     * Whether the pool may be why a try that began at this time has failed. It may have stale connections, or its
+     * selector thread may have died. A pool without any response gets time for slow handshakes first.
+     */
+    boolean mayHaveFailedTryFrom(long nanoTime) {
+        long now = System.nanoTime();
+        long usedMs = TimeUnit.NANOSECONDS.toMillis(now - firstRequestNanos.orElse(now));
+        return (hasResponded || usedMs > Transport.RESPONSE_MAX_MS) && nanoTime - openedNanos >= 0;
     }
 
     void retain() {
@@ -60,15 +72,28 @@ final class Pool {
             HttpClient.class.getMethod("shutdown").invoke(client);
         } catch (ReflectiveOperationException e) {
             // Before Java 21, a client ends with its selector thread, or else at some garbage collection.
-            Optional.ofNullable(selector).ifPresent(Thread::interrupt);
+            Thread selector = executor.selector;
+            if (selector != null) {
+                selector.interrupt();
+            }
         }
     }
 
-    /** No body handler blocks, so the selector thread runs them and saves a thread switch. */
-    private void runInPlace(Runnable task) {
-        if (selector == null && Thread.currentThread().getClass().getModule().equals(HttpClient.class.getModule())) {
-            selector = Thread.currentThread();
+    /**
+     * No body handler blocks, so the selector thread runs them and saves a thread switch.
+     *
+     * <p>The JDK keeps the executor until its client is unreachable, so the executor must not refer to the pool.
+     */
+    private static final class InPlace implements Executor {
+        private volatile @Nullable Thread selector;
+
+        @Override
+        public void execute(Runnable task) {
+            if (selector == null
+                    && Thread.currentThread().getClass().getModule().equals(HttpClient.class.getModule())) {
+                selector = Thread.currentThread();
+            }
+            task.run();
         }
-        task.run();
     }
 }

@@ -22,6 +22,17 @@ final class Pools {
         Key {
             lane = lane == Lane.RELEASE ? Lane.RENEWAL : lane;
         }
+
+        // The generated method would keep the class loader in a JDK cache.
+        @Override
+        public boolean equals(@Nullable Object other) {
+            return other instanceof Key key && lane == key.lane && route.equals(key.route);
+        }
+
+        @Override
+        public int hashCode() {
+            return 31 * lane.hashCode() + route.hashCode();
+        }
     }
 
     Pools(@Nullable SSLContext context, Consumer<HttpClient.Builder> customizer) {
@@ -29,6 +40,7 @@ final class Pools {
         this.customizer = customizer;
         this.hasProxy = !byName().proxy().equals(Optional.of(HttpClient.Builder.NO_PROXY));
         get(new Key(Lane.RENEWAL, Route.BY_NAME)); // The first renewal must not wait for this.
+        retire(Lane.RENEWAL, System.nanoTime()); // This only links the code, which a full heap could break for good.
     }
 
     boolean hasProxy() {
@@ -49,9 +61,9 @@ final class Pools {
         return pool;
     }
 
-    /** Retires the lane's pools that may have had idle connections at that time. */
+    /** Retires the lane's pools that may be why a try from that time has failed. */
     void retire(Lane lane, long nanoTime) {
-        retireIf((key, pool) -> key.equals(new Key(lane, key.route())) && pool.mayHaveConnectionsFrom(nanoTime));
+        retireIf((key, pool) -> key.equals(new Key(lane, key.route())) && pool.mayHaveFailedTryFrom(nanoTime));
     }
 
     /** Retires the pools of a route that is no longer used. Each has a thread. */

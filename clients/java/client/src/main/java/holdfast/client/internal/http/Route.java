@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.function.Supplier;
 import javax.net.ssl.SNIHostName;
 import javax.net.ssl.SSLParameters;
+import org.jspecify.annotations.Nullable;
 
 /** A way to connect to an endpoint. */
 interface Route {
@@ -57,6 +58,17 @@ interface Route {
                 // The JDK allows it only with jdk.httpclient.allowRestrictedHeaders=host. A node does not need it.
             }
             return copy.build();
+        }
+
+        // The generated method would keep the class loader in a JDK cache.
+        @Override
+        public boolean equals(@Nullable Object other) {
+            return other instanceof ByAddress route && endpoint.equals(route.endpoint) && address.equals(route.address);
+        }
+
+        @Override
+        public int hashCode() {
+            return address.hashCode();
         }
 
         private boolean hasTls() {

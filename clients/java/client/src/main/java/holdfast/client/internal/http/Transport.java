@@ -5,6 +5,9 @@ import java.util.OptionalLong;
 
 /** Sends requests. A call blocks until the response is complete, and an interrupt cancels the request. */
 public interface Transport {
+    /** How long a response may take. A node responds within 5 s whatever happens to the cluster. */
+    long RESPONSE_MAX_MS = 6000;
+
     Response send(Endpoint endpoint, Request request) throws IOException, InterruptedException;
 
     /** Passes a stream of server-sent events to the sink. Any other response is returned without using the sink. */
