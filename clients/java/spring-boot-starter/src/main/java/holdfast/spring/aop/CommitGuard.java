@@ -1,9 +1,8 @@
 package holdfast.spring.aop;
 
-import holdfast.client.LockLostException;
 import java.util.ArrayList;
 import java.util.HashSet;
-import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import org.jspecify.annotations.Nullable;
@@ -70,7 +69,7 @@ final class CommitGuard implements BeanPostProcessor, PriorityOrdered {
 
     /** The holds of one transaction. */
     private static final class Participant implements TransactionSynchronization {
-        private final Set<CountedHold> holds = new LinkedHashSet<>();
+        private final List<CountedHold> holds = new ArrayList<>();
         private final Set<CountedHold> verified = new HashSet<>();
 
         static Participant register() {
@@ -80,7 +79,8 @@ final class CommitGuard implements BeanPostProcessor, PriorityOrdered {
         }
 
         void add(CountedHold counted) {
-            if (holds.add(counted)) {
+            if (!holds.contains(counted)) {
+                holds.add(counted);
                 counted.enter();
             }
         }
@@ -98,15 +98,17 @@ final class CommitGuard implements BeanPostProcessor, PriorityOrdered {
 
         @Override
         public void afterCompletion(int status) {
-            holds.forEach(Participant::release);
+            for (int i = 0; i < holds.size(); i++) { // An iterator would need memory.
+                release(holds.get(i));
+            }
         }
 
         private static void release(CountedHold counted) {
             counted.leaveThread();
             try {
                 counted.release();
-            } catch (LockLostException ignored) {
-                // The transaction has ended, and the client has logged the loss.
+            } catch (Throwable ignored) {
+                // The transaction has ended. The client logs a loss, and finishes a release in the background.
             }
         }
     }

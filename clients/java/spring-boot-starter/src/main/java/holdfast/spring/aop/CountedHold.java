@@ -19,6 +19,7 @@ final class CountedHold {
     private final Holdfast client;
     private final Hold hold;
     private final Locked annotation;
+    private final Object key;
     private final AtomicInteger users = new AtomicInteger();
     private final ThreadHolds ofThread = ThreadHolds.current();
 
@@ -31,6 +32,15 @@ final class CountedHold {
         this.client = client;
         this.hold = hold;
         this.annotation = annotation;
+        this.key = ThreadHolds.key(client, hold.name());
+    }
+
+    Object key() {
+        return key;
+    }
+
+    ThreadHolds ofThread() {
+        return ofThread;
     }
 
     Hold hold() {

@@ -10,6 +10,7 @@ import holdfast.spring.Locked;
 import holdfast.spring.aop.LockedMethods.LockedMethod;
 import java.lang.reflect.Method;
 import java.util.Arrays;
+import java.util.Deque;
 import java.util.Objects;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
@@ -56,13 +57,13 @@ final class LockedInterceptor implements MethodInterceptor, SmartInitializingSin
         try {
             result = proceed(call, counted, method.annotation());
             Unprotectable.refuseResult(call.getMethod(), result);
+            if (result instanceof CompletionStage<?> stage
+                    && call.getMethod().getReturnType().isAssignableFrom(CompletableFuture.class)) {
+                return releaseWhenComplete(counted.track(stage, method.annotation()), counted);
+            }
         } catch (Throwable error) {
             releaseAfter(error, counted);
             throw error;
-        }
-        if (result instanceof CompletionStage<?> stage
-                && call.getMethod().getReturnType().isAssignableFrom(CompletableFuture.class)) {
-            return releaseWhenComplete(counted.track(stage, method.annotation()), counted);
         }
         counted.release();
         return result;
@@ -90,20 +91,27 @@ final class LockedInterceptor implements MethodInterceptor, SmartInitializingSin
         }
         // The locks of a transaction have one owner, so that the cluster finds deadlocks between transactions.
         LockOptions options = thread.owner(locks).map(method.options()::owner).orElse(method.options());
-        return new CountedHold(locks, locks.lock(name, options), method.annotation());
+        Hold hold = locks.lock(name, options);
+        try {
+            return new CountedHold(locks, hold, method.annotation());
+        } catch (Throwable e) {
+            hold.closeAsync();
+            throw e;
+        }
     }
 
     private static @Nullable Object proceed(MethodInvocation call, CountedHold counted, Locked annotation)
             throws Throwable {
+        Deque<CountedHold> running = counted.ofThread().running();
         counted.enter();
-        ThreadHolds.current().running().push(counted);
+        running.push(counted);
         try (var current = counted.hold().makeCurrent();
                 Hold.Scope interrupts =
                         annotation.interruptOnLoss() ? counted.hold().interruptOnLoss() : () -> {}) {
             CommitGuard.joinTransaction(counted);
             return call.proceed();
         } finally {
-            ThreadHolds.current().running().pop();
+            running.pop();
             counted.leaveThread();
         }
     }

@@ -1,6 +1,7 @@
 package holdfast.spring.aop;
 
 import holdfast.client.Holdfast;
+import java.lang.ref.WeakReference;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.LinkedHashMap;
@@ -10,21 +11,34 @@ import org.jspecify.annotations.Nullable;
 
 /** The holds of one thread's running methods and open transactions. A transaction may end in another thread. */
 final class ThreadHolds {
-    private static final ThreadLocal<ThreadHolds> CURRENT = ThreadLocal.withInitial(ThreadHolds::new);
+    /** Only its holds keep an instance alive. A container's thread would otherwise keep the application's classes. */
+    private static final ThreadLocal<@Nullable WeakReference<ThreadHolds>> CURRENT = new ThreadLocal<>();
 
-    private final Map<Key, Uses> holds = new LinkedHashMap<>();
+    private final Map<Object, Uses> holds = new LinkedHashMap<>();
     private final Deque<CountedHold> running = new ArrayDeque<>();
 
-    private record Key(Holdfast client, String name) {
-        Key(CountedHold counted) {
-            this(counted.client(), counted.hold().name());
+    private static final class Uses {
+        final CountedHold counted;
+        int count;
+
+        Uses(CountedHold counted) {
+            this.counted = counted;
         }
     }
 
-    private record Uses(CountedHold counted, int count) {}
-
     static ThreadHolds current() {
-        return CURRENT.get();
+        WeakReference<ThreadHolds> known = CURRENT.get();
+        ThreadHolds holds = known == null ? null : known.get();
+        if (holds == null) {
+            holds = new ThreadHolds();
+            CURRENT.set(new WeakReference<>(holds));
+        }
+        return holds;
+    }
+
+    /** The JDK's caches for the {@code equals} of a record would keep the application's classes too. */
+    static Object key(Holdfast client, String name) {
+        return Map.entry(client, name);
     }
 
     /** Returns the holds of the methods on the stack. Only the thread itself uses them. */
@@ -33,24 +47,27 @@ final class ThreadHolds {
     }
 
     synchronized @Nullable CountedHold find(Holdfast client, String name) {
-        Uses uses = holds.get(new Key(client, name));
-        return uses == null ? null : uses.counted();
+        Uses uses = holds.get(key(client, name));
+        return uses == null ? null : uses.counted;
     }
 
     synchronized Optional<String> owner(Holdfast client) {
         return holds.values().stream()
-                .map(Uses::counted)
+                .map(it -> it.counted)
                 .filter(it -> it.client() == client)
                 .findFirst()
                 .map(it -> it.hold().owner());
     }
 
     synchronized void add(CountedHold counted) {
-        holds.compute(new Key(counted), (key, uses) -> new Uses(counted, uses == null ? 1 : uses.count() + 1));
+        holds.computeIfAbsent(counted.key(), key -> new Uses(counted)).count++;
     }
 
+    /** Allocates nothing, because an entry that a full heap left behind would fail the thread's later calls. */
     synchronized void remove(CountedHold counted) {
-        holds.computeIfPresent(
-                new Key(counted), (key, uses) -> uses.count() == 1 ? null : new Uses(counted, uses.count() - 1));
+        Uses uses = holds.get(counted.key());
+        if (uses != null && --uses.count == 0) {
+            holds.remove(counted.key());
+        }
     }
 }

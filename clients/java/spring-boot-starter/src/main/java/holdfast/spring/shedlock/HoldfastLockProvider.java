@@ -58,8 +58,7 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
 
     @Override
     public Optional<SimpleLock> lock(LockConfiguration configuration) {
-        return JobHold.tryTake(client, prefix + configuration.getName(), settings, configuration)
-                .map(Handle::new);
+        return JobHold.tryTake(client, prefix + configuration.getName(), settings, configuration, Handle::new);
     }
 
     /** An unlock or a successful extension makes a handle invalid. */

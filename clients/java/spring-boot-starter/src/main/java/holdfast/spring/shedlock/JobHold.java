@@ -1,19 +1,20 @@
 package holdfast.spring.shedlock;
 
 import static holdfast.client.internal.jobs.Renewal.TTL_MIN;
-import static java.lang.System.Logger.Level.WARNING;
 
 import holdfast.client.Hold;
 import holdfast.client.Holdfast;
 import holdfast.client.HoldfastException;
 import holdfast.client.LockLostException;
 import holdfast.client.LockOptions;
+import holdfast.client.internal.concurrent.Log;
 import holdfast.client.internal.jobs.Renewal;
 import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.locks.Lock;
+import java.util.function.Function;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import org.jspecify.annotations.Nullable;
@@ -26,7 +27,6 @@ import org.jspecify.annotations.Nullable;
  * a completed run with that interval.
  */
 final class JobHold {
-    private static final System.Logger LOG = System.getLogger("holdfast");
     private static final Duration MIN_HOLD_MAX = Duration.ofDays(1);
     private static final Duration TTL_MAX = Duration.ofDays(1);
 
@@ -52,10 +52,23 @@ final class JobHold {
         }
     }
 
-    static Optional<JobHold> tryTake(Holdfast client, String name, Settings settings, LockConfiguration configuration) {
+    /** Releases the lock again if anything fails before the caller has its result, which {@code wrap} builds. */
+    static <T> Optional<T> tryTake(
+            Holdfast client,
+            String name,
+            Settings settings,
+            LockConfiguration configuration,
+            Function<JobHold, T> wrap) {
         LockOptions options = options(leaseFor(configuration, settings), minimumLeft(configuration));
-        return client.tryLock(name, settings.renewal().applyTo(options))
-                .map(hold -> new JobHold(client, hold, settings, configuration));
+        Optional<Hold> taken = client.tryLock(name, settings.renewal().applyTo(options));
+        try {
+            return taken.map(hold -> wrap.apply(new JobHold(client, hold, settings, configuration)));
+        } catch (Throwable e) {
+            if (taken.isPresent()) {
+                taken.get().closeAsync();
+            }
+            throw e;
+        }
     }
 
     String name() {
@@ -85,7 +98,7 @@ final class JobHold {
         } catch (LockLostException ignored) {
             // The client has logged the loss.
         } catch (HoldfastException | IllegalStateException e) {
-            LOG.log(WARNING, "The lock \"" + name() + "\" may become available before lockAtLeastFor has elapsed", e);
+            Log.warn("The lock \"" + name() + "\" may become available before lockAtLeastFor has elapsed", e);
         }
     }
 
