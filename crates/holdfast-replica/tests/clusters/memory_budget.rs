@@ -101,22 +101,31 @@ fn leave_free(node: &Node, bytes: u64) {
     node.disk.set_capacity(Some(used + bytes));
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_snapshot_after_a_shrink_waits_until_it_fits_beside_the_disk_reserve() {
+/// Asserts that a follower postpones the snapshot of a shrunk table until its disk has this much free space. `needed`
+/// receives the sizes of the disk reserve and of the snapshot.
+async fn assert_snapshot_needs(needed: fn(u64, u64) -> u64) {
     let nodes = cluster_with_budget(1 << 30, VersionRange::SUPPORTED).await;
     let leaked = |number| Attempt { ttl: Ttl::from_ms(5_000).unwrap(), ..numbered(number) };
     join_all((0..2_000).map(|number| grant(&nodes[0].replica, leaked(number)))).await;
     advance(2_000).await;
     let full = nodes[1].replica.status();
-    leave_free(&nodes[1], full.free_bytes_min - 1);
-    advance(TOMBSTONE_TTL_MS + 10_000).await;
+    // While the table shrinks, the disk stays just above the reserve, where no snapshot fits.
+    for _ in 0..TOMBSTONE_TTL_MS / 1_000 + 10 {
+        leave_free(&nodes[1], full.free_bytes_min + 20_000);
+        advance(1_000).await;
+    }
 
-    let needed = full.free_bytes_min + nodes[0].replica.status().snapshot_bytes;
+    let needed = needed(full.free_bytes_min, nodes[0].replica.status().snapshot_bytes);
     for (free, is_taken) in [(needed - 5_000, false), (needed + 5_000, true)] {
         leave_free(&nodes[1], free);
         advance(2_000).await;
         assert_eq!(nodes[1].replica.status().snapshot_index > full.snapshot_index, is_taken);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_snapshot_after_a_shrink_waits_until_it_fits_beside_the_disk_reserve() {
+    assert_snapshot_needs(|reserve, snapshot| reserve + snapshot).await;
 }
 
 #[tokio::test(start_paused = true)]
