@@ -1,8 +1,8 @@
 //! Takes a snapshot when the lock table has shrunk by half.
 //!
 //! Without that snapshot, each restart would need the memory of the peak again. On a quiet cluster, the log could take
-//! months to outgrow a large snapshot. Only a restart benefits, so the snapshot waits while it would use the disk space
-//! that is reserved for renewals and releases.
+//! months to outgrow a large snapshot. The snapshot also lets the node delete older files, which frees a full disk. But
+//! it must not endanger the disk space that is reserved for renewals and releases, so it waits until it [`fits`].
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -17,15 +17,20 @@ const REMEASURE_DIVISOR: u64 = 16;
 /// The last measurement of a snapshot that did not fit.
 #[derive(Clone, Copy)]
 struct Postponed {
-    needed_bytes: u64,
+    snapshot_bytes: u64,
     table_bytes: u64,
 }
 
 impl Postponed {
     fn may_fit(self, free_bytes: u64, table_bytes: u64) -> bool {
-        free_bytes >= self.needed_bytes
+        fits(self.snapshot_bytes, free_bytes)
             || table_bytes < self.table_bytes - self.table_bytes / REMEASURE_DIVISOR
     }
+}
+
+/// A snapshot never takes the disk below the reserve. If the disk is already below it, half of the free space must remain.
+fn fits(snapshot_bytes: u64, free_bytes: u64) -> bool {
+    snapshot_bytes <= free_bytes.checked_sub(SPACE_BYTES_MIN).unwrap_or(free_bytes / 2)
 }
 
 impl<R: Runtime> Housekeeper<R> {
@@ -45,15 +50,15 @@ impl<R: Runtime> Housekeeper<R> {
             if postponed.is_some_and(|last| !last.may_fit(self.storage.space.free_bytes(), table_bytes)) {
                 continue;
             }
-            let needed = self.measure_snapshot().await + SPACE_BYTES_MIN;
+            let snapshot_bytes = self.measure_snapshot().await;
             self.storage.space.measure(&self.storage.disk).await;
             let free = self.storage.space.free_bytes();
-            if free >= needed {
+            if fits(snapshot_bytes, free) {
                 self.replace_snapshot(newest).await;
-            } else if postponed.replace(Postponed { needed_bytes: needed, table_bytes }).is_none() {
+            } else if postponed.replace(Postponed { snapshot_bytes, table_bytes }).is_none() {
                 tracing::warn!(
                     free,
-                    needed,
+                    needed = snapshot_bytes + SPACE_BYTES_MIN,
                     "the lock table has shrunk, but its snapshot is postponed until more disk space is free. Until \
                      then, a restart loads the larger table again"
                 );

@@ -129,6 +129,11 @@ async fn the_snapshot_after_a_shrink_waits_until_it_fits_beside_the_disk_reserve
 }
 
 #[tokio::test(start_paused = true)]
+async fn below_the_disk_reserve_the_snapshot_after_a_shrink_may_use_half_of_the_free_space() {
+    assert_snapshot_needs(|_, snapshot| 2 * snapshot).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_history_of_freed_locks_is_not_written_until_the_disk_has_room() {
     let nodes = cluster_with_budget(1 << 30, VersionRange::SUPPORTED).await;
     leave_free(&nodes[1], 20 << 20);
