@@ -1,5 +1,6 @@
 //! Background tasks that run on every node: snapshots, log purges, disk checks, elections and replica comparison.
 
+mod apply_stall;
 pub(crate) mod background;
 pub(crate) mod comparison;
 pub(crate) mod elections;

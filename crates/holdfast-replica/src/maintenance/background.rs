@@ -8,6 +8,7 @@ use crate::apply::effects::Effects;
 use crate::leader::leader_health::HealthTracker;
 use crate::leader::leader_transfer::LeaderTransfer;
 use crate::leader::reports::Reports;
+use crate::maintenance::apply_stall::ApplyStall;
 use crate::maintenance::missing_files::MissingFiles;
 use crate::membership::members::Members;
 use crate::raft::consensus::Consensus;
@@ -30,6 +31,7 @@ pub(crate) struct Housekeeper<R: Runtime> {
     pub(crate) transfer: Arc<LeaderTransfer<R>>,
     pub(crate) members: Arc<Members<R>>,
     pub(crate) housekeeping: Housekeeping,
+    pub(crate) apply_stall: ApplyStall,
 }
 
 impl<R: Runtime> Housekeeper<R> {
@@ -41,6 +43,7 @@ impl<R: Runtime> Housekeeper<R> {
         let mut skipped = self.consensus.machine.skip_entries.iter().map(|entry| entry.index).max();
         let mut is_short = false;
         while pause::<R>(&closing, self.housekeeping.every).await {
+            self.check_apply_stall();
             if let Some(index) = skipped
                 && self.purge_skipped(index).await
             {

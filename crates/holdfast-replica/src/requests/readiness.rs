@@ -61,7 +61,10 @@ impl<R: Runtime> Components<R> {
         let last = self.storage.log.last().map_or(0, |last| last.index);
         let stuck = self.storage.log_disk_stats.stuck();
         // Registration follows recovery, so this covers both.
-        let is_registered = self.node.is_registered.load(Ordering::Relaxed);
+        let catching_up = match self.node.is_registered.load(Ordering::Relaxed) {
+            true => self.housekeeper.describe_apply_stall(),
+            false => Some("the node is still catching up after startup".into()),
+        };
         let divergence = self.node.divergence();
         let is_shutting_down = self.node.is_draining.get() && divergence.is_none();
         vec![
@@ -92,8 +95,7 @@ impl<R: Runtime> Components<R> {
             },
             Check {
                 kind: CheckKind::Recovery,
-                failure: (!is_registered && !self.node.is_refused())
-                    .then(|| "the node is still catching up after startup".into()),
+                failure: catching_up.filter(|_| !self.node.is_refused()),
                 detail: format!("{applied} of {committed} entries applied"),
             },
             Check { kind: CheckKind::Diverged, failure: divergence, detail: String::new() },

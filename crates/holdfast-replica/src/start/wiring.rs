@@ -331,6 +331,7 @@ async fn assemble<R: Runtime>(
         transfer: transfer.clone(),
         members: members.clone(),
         housekeeping: parts.housekeeping,
+        apply_stall: Default::default(),
     });
     let comparison = Arc::new(Comparison {
         node: node.clone(),

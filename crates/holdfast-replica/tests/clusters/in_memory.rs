@@ -26,6 +26,8 @@ use tokio::sync::{mpsc, watch};
 pub(crate) struct Port {
     service: OnceLock<Arc<dyn PeerService>>,
     pub(crate) drops_requests: watch::Sender<bool>,
+    /// Delays the requests that do not fit into one packet.
+    pub(crate) large_request_delay: watch::Sender<Duration>,
     /// Drops the requests that this node sends, too.
     pub(crate) is_cut_off: watch::Sender<bool>,
     /// Cuts the node off when a leader transfer is sent to it.
@@ -153,6 +155,10 @@ impl Transport for Network {
                 tokio::time::sleep(unacknowledged_max(lane)).await; // TCP gives up by then.
                 return None;
             };
+            let delay = *port.large_request_delay.borrow();
+            if body.len() > 1_400 && !delay.is_zero() {
+                tokio::time::sleep(delay).await; // The clock is paused.
+            }
             let reply = service.serve(from, kind, body).await;
             let round_trip = *port.round_trip.borrow();
             if !round_trip.is_zero() {

@@ -22,4 +22,5 @@ mod reads;
 mod recovered;
 mod slow_disks;
 mod split_brain;
+mod stuck_follower;
 mod unfinished_change;

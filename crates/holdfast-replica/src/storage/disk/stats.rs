@@ -93,6 +93,11 @@ impl DiskStats {
         Some(since.elapsed()).filter(|span| *span >= HANGS_AFTER)
     }
 
+    /// Whether the lane is waiting for the operating system, however briefly.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.busy_since.lock().expect("the mutex is not poisoned").is_some()
+    }
+
     /// Whether the lane is stuck or hangs.
     pub fn is_blocked(&self) -> bool {
         self.stuck().is_some() || self.hang().is_some()
