@@ -59,6 +59,11 @@ impl EventHistory {
         self.seq
     }
 
+    /// The event with this sequence number, if it is retained.
+    pub fn get(&self, seq: u64) -> Option<&Event> {
+        self.kept.get(usize::try_from(seq.checked_sub(self.first_seq())?).ok()?)
+    }
+
     /// The retained events after `seq`.
     pub fn rest_after(&self, seq: u64) -> impl Iterator<Item = &Event> {
         let from = (seq + 1).saturating_sub(self.first_seq());
@@ -67,7 +72,7 @@ impl EventHistory {
     }
 
     /// The events after `seq`, or none if some were dropped. A future `seq` gives an empty iterator.
-    pub fn after(&self, seq: u64) -> Option<impl DoubleEndedIterator<Item = &Event>> {
+    pub fn after(&self, seq: u64) -> Option<impl DoubleEndedIterator<Item = &Event> + ExactSizeIterator> {
         let missing = usize::try_from(self.seq.saturating_sub(seq)).ok()?;
         let from = self.kept.len().checked_sub(missing)?;
         let from = if planted(Bug::RestOfEntrySkipped) { self.after_entry_at(from) } else { from };

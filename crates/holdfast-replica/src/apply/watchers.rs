@@ -5,12 +5,15 @@
 //! which may have left the history long ago. A subscription ends with its first event, and the watcher reads on from
 //! there in the table's history.
 
+mod event_index;
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use holdfast_core::{Event, LockName};
 
+use self::event_index::EventIndex;
 use crate::runtime::watch::Watched;
 
 /// Selects the locks of a watcher.
@@ -38,6 +41,7 @@ struct Index {
     seq: u64,
     by_name: Groups,
     by_prefix: Groups,
+    events: EventIndex,
 }
 
 type Groups = BTreeMap<Arc<[u8]>, Group>;
@@ -70,6 +74,11 @@ impl Watchers {
         }
     }
 
+    /// The index of the table's history. Call it with the state machine locked, so that it belongs to that history.
+    pub(crate) fn event_index(&self) -> EventIndex {
+        self.index().events.clone()
+    }
+
     /// Wakes the watchers that `events` match. `seq` is the table's sequence number after these events.
     pub(crate) fn applied(&self, events: &[Event], seq: u64) {
         let mut index = self.index();
@@ -79,7 +88,7 @@ impl Watchers {
             }
         } else {
             // Advancing the fences after a restore leaves a gap, which every watcher must report.
-            index.wake_all();
+            index.start_over();
         }
         index.seq = seq;
     }
@@ -87,7 +96,7 @@ impl Watchers {
     /// Wakes all watchers after a snapshot. Each finds out from the new history whether it has missed events.
     pub(crate) fn installed(&self, seq: u64) {
         let mut index = self.index();
-        index.wake_all();
+        index.start_over();
         index.seq = seq;
     }
 
@@ -121,7 +130,9 @@ impl Index {
         }
     }
 
-    fn wake_all(&mut self) {
+    /// Wakes all watchers and replaces the event index, because the events may have new sequence numbers.
+    fn start_over(&mut self) {
+        self.events = EventIndex::default();
         let all = [&mut self.by_name, &mut self.by_prefix].map(std::mem::take);
         for group in all.into_iter().flat_map(BTreeMap::into_values) {
             group.woken_after.set(Some(self.seq));

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_core::{Event, EventHistory, EventKind, LockName, Wait};
+use holdfast_core::{Event, EventKind, LockName, Wait};
 use openraft_rt::Instant as _;
 
 use crate::apply::watchers::{Filter, Subscription};
@@ -151,14 +151,21 @@ impl<R: Runtime> EventStream<R> {
         if let Some(reason) = self.reset.take() {
             return Some(WatchUpdate::Reset { seq: self.seq, reason });
         }
-        let (after, history, subscription) = self.inner.consensus.machine.read(|state| {
-            (self.seq(), state.table.event_history(), self.inner.effects.watchers.subscribe(&self.filter))
+        let watchers = &self.inner.effects.watchers;
+        let (after, history, index, subscription) = self.inner.consensus.machine.read(|state| {
+            (
+                self.seq(),
+                state.table.event_history(),
+                watchers.event_index(),
+                watchers.subscribe(&self.filter),
+            )
         });
         (self.seq, self.subscription) = (history.seq(), Some(subscription));
-        let Some(Batch { events, is_cut }) = Batch::collect(&history, after, &self.filter) else {
+        let Some(matching) = index.matching_after(&history, after, &self.filter) else {
             let reason = "the requested events are no longer retained";
             return Some(WatchUpdate::Reset { seq: self.seq, reason });
         };
+        let Batch { events, is_cut } = Batch::collect(matching);
         let last = events.last()?;
         if is_cut {
             (self.seq, self.subscription) = (last.seq, None);
@@ -185,17 +192,16 @@ struct Batch {
 }
 
 impl Batch {
-    /// Returns `None` if the history no longer has all events after `seq`.
-    fn collect(history: &EventHistory, seq: u64, filter: &Filter) -> Option<Self> {
+    fn collect<'a>(matching: impl Iterator<Item = &'a Event>) -> Self {
         let (mut events, mut bytes) = (Vec::new(), 0);
-        for event in history.after(seq)?.filter(|event| filter.matches(&event.lock)) {
+        for event in matching {
             bytes += estimated_bytes(event);
             if bytes > UPDATE_BYTES_MAX && !events.is_empty() {
-                return Some(Self { events, is_cut: true });
+                return Self { events, is_cut: true };
             }
             events.push(event.clone());
         }
-        Some(Self { events, is_cut: false })
+        Self { events, is_cut: false }
     }
 }
 
