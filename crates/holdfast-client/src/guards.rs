@@ -6,6 +6,7 @@ pub(crate) mod error;
 pub(crate) mod guard;
 pub(crate) mod leadership;
 pub(crate) mod lease;
+mod log;
 pub(crate) mod renewal;
 pub(crate) mod request;
 pub(crate) mod scoped;

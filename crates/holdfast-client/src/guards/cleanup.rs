@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 
 use super::error::LossReason;
 use super::lease::Lease;
+use super::log;
 use crate::calls::target::Target;
 use crate::client::Client;
 use crate::model::error::CallError;
@@ -49,7 +50,9 @@ impl Cleanup {
             } else if LossReason::proven_by(&error).is_some() {
                 None
             } else {
-                tracing::debug!(lock = self.target.first(), %error, "a background release failed");
+                log::despite_panic(|| {
+                    tracing::debug!(lock = self.target.first(), %error, "a background release failed");
+                });
                 // A hold in a session does not expire while the session is renewed.
                 let is_transient = !matches!(error, CallError::Refused(_));
                 let is_renewed = self.session.as_ref().is_some_and(|session| session.deadline().is_some());

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::cleanup::Cleanup;
 use super::error::{LossReason, ReleaseError};
 use super::lease::{Lease, LeaseState};
+use super::log;
 use super::renewal::{Renewal, Task, watch_deadline};
 use crate::calls::grant::ConfirmedGrant;
 use crate::calls::target::Target;
@@ -223,11 +224,13 @@ impl Drop for Guard {
                 self.cleanup.spawn(self.token.clone(), run);
             }
             (LeaseState::Held { .. }, None) => {
-                tracing::warn!(
-                    lock = self.name(),
-                    fence = self.fence(),
-                    "a guard was dropped without a release: its lock stays held until its lease expires or its session ends"
-                );
+                log::despite_panic(|| {
+                    tracing::warn!(
+                        lock = self.name(),
+                        fence = self.fence(),
+                        "a guard was dropped without a release: its lock stays held until its lease expires or its session ends"
+                    );
+                });
                 self.lease.lose(LossReason::Dropped);
             }
             // After the loss of one lock, the token may still hold the others.

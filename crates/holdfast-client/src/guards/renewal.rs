@@ -10,6 +10,7 @@ use tokio::task::JoinHandle;
 
 use super::error::LossReason;
 use super::lease::Lease;
+use super::log;
 use crate::calls::target::Target;
 use crate::http::retry::RetryPolicy;
 use crate::model::error::CallError;
@@ -81,13 +82,17 @@ impl Renewal {
             }
             if matches!(&error, CallError::Refused(refusal) if refusal.is_access_denied()) {
                 if !std::mem::replace(&mut has_warned, true) {
-                    tracing::warn!(of = self.name(), %error, "a renewal was denied; the lease will expire unless access is restored");
+                    log::despite_panic(|| {
+                        tracing::warn!(of = self.name(), %error, "a renewal was denied; the lease will expire unless access is restored");
+                    });
                 }
                 // This node's permissions may be out of date. Retry slowly, because each denial is audited.
                 client.shared.endpoints.fail_over(client.shared.endpoints.current());
                 due = client.now().after(lease.ttl / 10);
             } else {
-                tracing::debug!(of = self.name(), %error, "a renewal failed; retrying");
+                log::despite_panic(|| {
+                    tracing::debug!(of = self.name(), %error, "a renewal failed; retrying");
+                });
                 due = client.now().after(backoff.pause());
             }
         }

@@ -19,6 +19,7 @@ mod hold_options;
 mod host_names;
 mod losses;
 mod many;
+mod recovery;
 mod released;
 mod releases;
 mod rerun;
