@@ -105,7 +105,14 @@ final class Leases {
 
     /** Logs on a worker thread, so that a blocked logger cannot delay renewals. */
     void warn(String message) {
-        finishBeforeClose(CompletableFuture.runAsync(() -> Log.warn(message), scheduler()));
+        // Losses and releases depend on this, and a lambda that is first linked in a full heap can stay broken.
+        var task = new Runnable() {
+            @Override
+            public void run() {
+                Log.warn(message);
+            }
+        };
+        finishBeforeClose(CompletableFuture.runAsync(task, scheduler()));
     }
 
     boolean awaitWork(long timeoutMs) {
