@@ -4,10 +4,14 @@
 //! and of a renewal would wait for all of them. So an update needs a turn, and each round has only as many turns as fit
 //! into a few milliseconds.
 //!
+//! A busy node has long rounds with many events, so each new event also earns the streams a little time. They keep pace
+//! with a steady load, but a burst for thousands of watchers needs far more time than it earns, and is spread out.
+//!
 //! A separate task notices the end of a round. A stream cannot do that by yielding, because hyper polls a pending body
 //! again immediately. Turns are never handed back, so a stream that is no longer polled holds up no other.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
@@ -15,8 +19,11 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::{JoinSet, yield_now};
 
-/// How long the updates of one round may take to build. Encoding and sending them comes on top.
+/// How long the updates of one round may take to build, without credit. Encoding and sending them comes on top.
 const WORK_PER_ROUND: Duration = Duration::from_millis(2);
+/// The time that a new event of any lock earns.
+const CREDIT_PER_EVENT: Duration = Duration::from_micros(40);
+const CREDIT_MAX: Duration = Duration::from_millis(18);
 const TURNS_PER_ROUND_MAX: usize = 128;
 /// How long streams wait for a busy runtime to empty its queue.
 const ROUND_TIME_MAX: Duration = Duration::from_millis(20);
@@ -43,6 +50,17 @@ struct Round {
     used_up: Notify,
     /// The number of updates in this round, and the time that they took.
     work: Mutex<(u128, Duration)>,
+    /// The newest event that the streams have seen.
+    newest_seq: AtomicU64,
+}
+
+/// The time that events have earned, and that the streams have not used yet.
+///
+/// It carries over, because entries are applied in batches, so that many rounds see no new event.
+#[derive(Default)]
+struct Credit {
+    time: Duration,
+    seq: u64,
 }
 
 impl StreamPacing {
@@ -54,8 +72,12 @@ impl StreamPacing {
 
 impl Turns {
     fn start() -> Self {
-        let round =
-            Arc::new(Round { turns: Semaphore::new(1), used_up: Notify::new(), work: Mutex::default() });
+        let round = Arc::new(Round {
+            turns: Semaphore::new(1),
+            used_up: Notify::new(),
+            newest_seq: 0.into(),
+            work: Mutex::default(),
+        });
         let mut task = JoinSet::new();
         task.spawn(round.clone().add_turns());
         Self { round, _task: task }
@@ -63,7 +85,7 @@ impl Turns {
 
     /// Waits for a turn, in order of arrival, and builds one update.
     pub(crate) async fn run<T>(&self, build: impl FnOnce() -> T) -> T {
-        let Round { turns, used_up, work } = &*self.round;
+        let Round { turns, used_up, work, .. } = &*self.round;
         turns.acquire().await.expect("the semaphore is never closed").forget();
         if turns.available_permits() == 0 {
             used_up.notify_one();
@@ -75,20 +97,36 @@ impl Turns {
         *time += begun.elapsed();
         update
     }
+
+    /// Reports the node's newest event, whether or not the stream's filter matches it.
+    pub(crate) fn note_newest_event(&self, seq: u64) {
+        self.round.newest_seq.fetch_max(seq, Ordering::Relaxed);
+    }
 }
 
 impl Round {
     async fn add_turns(self: Arc<Self>) {
+        let mut credit = Credit::default();
         loop {
             while self.turns.available_permits() > 0 {
                 self.used_up.notified().await;
             }
             let_other_tasks_run().await;
             let (updates, time) = std::mem::take(&mut *self.work.lock());
-            let fitting = updates * WORK_PER_ROUND.as_nanos() / time.as_nanos().max(1);
+            let budget = WORK_PER_ROUND + credit.update(time, self.newest_seq.load(Ordering::Relaxed));
+            let fitting = updates * budget.as_nanos() / time.as_nanos().max(1);
             self.turns
                 .add_permits(usize::try_from(fitting).unwrap_or(usize::MAX).clamp(1, TURNS_PER_ROUND_MAX));
         }
+    }
+}
+
+impl Credit {
+    /// Charges the time that a round has used, adds the events up to `seq`, and returns the balance.
+    fn update(&mut self, used: Duration, seq: u64) -> Duration {
+        let events = u32::try_from(seq - std::mem::replace(&mut self.seq, seq)).unwrap_or(u32::MAX);
+        self.time = (self.time.saturating_sub(used) + CREDIT_PER_EVENT * events).min(CREDIT_MAX);
+        self.time
     }
 }
 
@@ -137,6 +175,27 @@ mod tests {
             let before = updates.load(Relaxed);
             yield_now().await;
             assert!(updates.load(Relaxed) - before < STREAMS / 10);
+        }
+    }
+
+    #[tokio::test]
+    async fn new_events_earn_more_turns_up_to_a_limit_and_unused_time_carries_over() {
+        let pacing = Turns::start();
+        let mut turns = 1;
+        // Each update counts as a millisecond.
+        for (seq, updates, expected) in
+            [(0, 1, 2), (100, 2, 6), (100, 6, 2), (u64::MAX, 2, 20), (u64::MAX, 5, 15), (u64::MAX, 15, 2)]
+        {
+            for _ in 0..turns {
+                pacing.run(|| ()).now_or_never().unwrap();
+            }
+            pacing.note_newest_event(seq);
+            *pacing.round.work.lock() = (updates.into(), Duration::from_millis(updates));
+            while pacing.round.turns.available_permits() == 0 {
+                yield_now().await;
+            }
+            turns = pacing.round.turns.available_permits();
+            assert_eq!(turns, expected, "up to event {seq}");
         }
     }
 

@@ -46,6 +46,8 @@ pub struct EventStream<R: Runtime> {
     filter: Filter,
     /// The stream has read the history up to this sequence number.
     seq: u64,
+    /// The end of the history at the last read.
+    newest_seq: u64,
     /// The reason for an initial reset.
     reset: Option<&'static str>,
     /// Set if the last read reached the end of the history.
@@ -65,6 +67,7 @@ impl<R: Runtime> Replica<R> {
             inner: self.0.clone(),
             filter: Filter { prefix: prefix.as_bytes().into(), is_exact: false },
             seq: if is_ahead { last } else { since.unwrap_or(last) },
+            newest_seq: last,
             reset: is_ahead.then_some(
                 "no event has that sequence number yet: it may come from another cluster, or from before a \
                  restore",
@@ -111,6 +114,11 @@ impl<R: Runtime> EventStream<R> {
     /// event that was not returned.
     pub fn seq(&self) -> u64 {
         self.subscription.as_ref().map_or(self.seq, Subscription::quiet_until)
+    }
+
+    /// The sequence number of the node's newest event of any lock, as of the stream's last read.
+    pub fn newest_seq(&self) -> u64 {
+        self.newest_seq
     }
 
     /// Whether the stream's last read reached the newest event.
@@ -160,7 +168,7 @@ impl<R: Runtime> EventStream<R> {
                 watchers.subscribe(&self.filter),
             )
         });
-        (self.seq, self.subscription) = (history.seq(), Some(subscription));
+        (self.seq, self.newest_seq, self.subscription) = (history.seq(), history.seq(), Some(subscription));
         let Some(matching) = index.matching_after(&history, after, &self.filter) else {
             let reason = "the requested events are no longer retained";
             return Some(WatchUpdate::Reset { seq: self.seq, reason });

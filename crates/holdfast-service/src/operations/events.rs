@@ -172,6 +172,7 @@ impl Watcher {
             }
             let turns = if events.has_caught_up() { &pacing.current } else { &pacing.behind };
             let update = turns.run(|| events.read().map(|update| converted(update, begun.as_ref()))).await;
+            turns.note_newest_event(events.newest_seq());
             if update.is_some() {
                 return update;
             }

@@ -113,6 +113,16 @@ async fn a_backlog_arrives_in_small_updates_without_gaps_or_pauses() {
 }
 
 #[tokio::test]
+async fn a_stream_with_a_backlog_knows_the_newest_event_of_any_lock() {
+    let node = Node::start().await;
+    let mut watcher = node.watch("mine").await;
+    node.acquire("mine", 300).await;
+    node.acquire("other", 5).await;
+    assert!(next_events(&mut watcher).await.len() < 300);
+    assert_eq!(watcher.events.newest_seq(), 305);
+}
+
+#[tokio::test]
 async fn a_shutdown_ends_a_sleeping_stream() {
     let node = Node::start().await;
     let mut watcher = node.watch("").await;
