@@ -1,8 +1,8 @@
 package holdfast.spring;
 
-import static holdfast.testbed.Waiting.eventually;
 import static java.time.Duration.ZERO;
 import static java.time.Duration.ofHours;
+import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import holdfast.client.Holdfast;
@@ -64,7 +64,7 @@ class ErrorsTest {
     }
 
     @Test
-    void aResultThatCannotBeAwaitedReleasesTheLock() {
+    void aResultThatCannotBeAwaitedKeepsTheLockBecauseItsWorkMayStillRun() {
         var broken = new CompletableFuture<String>() {
             @Override
             public CompletableFuture<String> whenComplete(BiConsumer<? super String, ? super Throwable> action) {
@@ -73,7 +73,7 @@ class ErrorsTest {
         };
         withShop(shop -> {
             assertThatThrownBy(() -> shop.later(broken)).hasMessage("injected");
-            eventually(this::areAllFree);
+            assertThat(areAllFree()).isFalse();
         });
     }
 

@@ -57,13 +57,14 @@ final class LockedInterceptor implements MethodInterceptor, SmartInitializingSin
         try {
             result = proceed(call, counted, method.annotation());
             Unprotectable.refuseResult(call.getMethod(), result);
-            if (result instanceof CompletionStage<?> stage
-                    && call.getMethod().getReturnType().isAssignableFrom(CompletableFuture.class)) {
-                return releaseWhenComplete(counted.track(stage, method.annotation()), counted);
-            }
         } catch (Throwable error) {
             releaseAfter(error, counted);
             throw error;
+        }
+        // An error from here on must not release the lock, because the result's work has already started.
+        if (result instanceof CompletionStage<?> stage
+                && call.getMethod().getReturnType().isAssignableFrom(CompletableFuture.class)) {
+            return releaseWhenComplete(counted.track(stage, method.annotation()), counted);
         }
         counted.release();
         return result;
