@@ -208,6 +208,8 @@ public class Hold implements AutoCloseable {
      * Further calls do nothing.
      *
      * @throws LockLostException if the lock was lost, so that another holder may have worked at the same time
+     * @throws UnreachableException if a shortage of memory or threads, or a listener that blocks, delays the release
+     *     beyond the client's timeout; the release continues in the background
      */
     @Override
     public void close() {

@@ -4,6 +4,7 @@ import static holdfast.testbed.Waiting.eventually;
 import static java.time.Duration.ofMinutes;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicInteger;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -26,6 +27,16 @@ class SchedulerTest {
     void aFailingWorkerTaskIsRepeated() {
         scheduler.execute(() -> failUntil(3));
         eventually(() -> runs.get() == 3);
+    }
+
+    @Test
+    void anInterruptDoesNotMakeTheTimerSpin() {
+        var timer = new CompletableFuture<Thread>();
+        scheduler.at(0, () -> {
+            Thread.currentThread().interrupt();
+            timer.complete(Thread.currentThread());
+        });
+        eventually(() -> !timer.join().isInterrupted() && timer.join().isAlive());
     }
 
     private void failUntil(int run) {
