@@ -5,7 +5,8 @@
 //! into a few milliseconds.
 //!
 //! A busy node has long rounds with many events, so each new event also earns the streams a little time. They keep pace
-//! with a steady load, but a burst for thousands of watchers needs far more time than it earns, and is spread out.
+//! with a steady load. A burst for thousands of watchers needs far more time than it earns, so it runs into debt and gets
+//! only the fixed time of each round.
 //!
 //! A separate task notices the end of a round. A stream cannot do that by yielding, because hyper polls a pending body
 //! again immediately. Turns are never handed back, so a stream that is no longer polled holds up no other.
@@ -24,6 +25,8 @@ const WORK_PER_ROUND: Duration = Duration::from_millis(2);
 /// The time that a new event of any lock earns.
 const CREDIT_PER_EVENT: Duration = Duration::from_micros(40);
 const CREDIT_MAX: Duration = Duration::from_millis(18);
+/// The limit lets a few thousand events repay the debt of any burst.
+const DEBT_MAX: Duration = Duration::from_millis(100);
 const TURNS_PER_ROUND_MAX: usize = 128;
 /// How long streams wait for a busy runtime to empty its queue.
 const ROUND_TIME_MAX: Duration = Duration::from_millis(20);
@@ -54,12 +57,12 @@ struct Round {
     newest_seq: AtomicU64,
 }
 
-/// The time that events have earned, and that the streams have not used yet.
+/// The time that events have earned, minus all the time that the streams have used.
 ///
 /// It carries over, because entries are applied in batches, so that many rounds see no new event.
-#[derive(Default)]
 struct Credit {
-    time: Duration,
+    /// The balance plus [`DEBT_MAX`], because a duration cannot be negative.
+    level: Duration,
     seq: u64,
 }
 
@@ -106,7 +109,7 @@ impl Turns {
 
 impl Round {
     async fn add_turns(self: Arc<Self>) {
-        let mut credit = Credit::default();
+        let mut credit = Credit { level: DEBT_MAX, seq: 0 };
         loop {
             while self.turns.available_permits() > 0 {
                 self.used_up.notified().await;
@@ -122,11 +125,11 @@ impl Round {
 }
 
 impl Credit {
-    /// Charges the time that a round has used, adds the events up to `seq`, and returns the balance.
+    /// Charges the time that a round has used, adds the events up to `seq`, and returns the credit, which is zero in debt.
     fn update(&mut self, used: Duration, seq: u64) -> Duration {
         let events = u32::try_from(seq - std::mem::replace(&mut self.seq, seq)).unwrap_or(u32::MAX);
-        self.time = (self.time.saturating_sub(used) + CREDIT_PER_EVENT * events).min(CREDIT_MAX);
-        self.time
+        self.level = (self.level.saturating_sub(used) + CREDIT_PER_EVENT * events).min(DEBT_MAX + CREDIT_MAX);
+        self.level.saturating_sub(DEBT_MAX)
     }
 }
 
@@ -178,25 +181,35 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn new_events_earn_more_turns_up_to_a_limit_and_unused_time_carries_over() {
+    /// Each round is the newest event and the milliseconds that were used. Returns the budgets of the rounds that follow.
+    async fn budgets_ms<const N: usize>(rounds: [(u64, u64); N]) -> [usize; N] {
         let pacing = Turns::start();
-        let mut turns = 1;
-        // Each update counts as a millisecond.
-        for (seq, updates, expected) in
-            [(0, 1, 2), (100, 2, 6), (100, 6, 2), (u64::MAX, 2, 20), (u64::MAX, 5, 15), (u64::MAX, 15, 2)]
-        {
-            for _ in 0..turns {
+        let mut budgets = [0; N];
+        for ((seq, used_ms), budget) in rounds.into_iter().zip(&mut budgets) {
+            for _ in 0..pacing.round.turns.available_permits() {
                 pacing.run(|| ()).now_or_never().unwrap();
             }
             pacing.note_newest_event(seq);
-            *pacing.round.work.lock() = (updates.into(), Duration::from_millis(updates));
+            // With a millisecond for each update, the number of turns is the budget.
+            *pacing.round.work.lock() = (used_ms.into(), Duration::from_millis(used_ms));
             while pacing.round.turns.available_permits() == 0 {
                 yield_now().await;
             }
-            turns = pacing.round.turns.available_permits();
-            assert_eq!(turns, expected, "up to event {seq}");
+            *budget = pacing.round.turns.available_permits();
         }
+        budgets
+    }
+
+    #[tokio::test]
+    async fn new_events_earn_more_turns_up_to_a_limit_and_unused_time_carries_over() {
+        let rounds = [(25, 1), (175, 2), (175, 4), (u64::MAX, 2), (u64::MAX, 5), (u64::MAX, 15)];
+        assert_eq!(budgets_ms(rounds).await, [2, 6, 2, 20, 15, 2]);
+    }
+
+    #[tokio::test]
+    async fn streams_that_used_more_than_they_earned_repay_a_limited_debt_first() {
+        assert_eq!(budgets_ms([(0, 10), (250, 2), (450, 2)]).await, [2, 2, 6]);
+        assert_eq!(budgets_ms([(0, 60_000), (2_600, 2)]).await, [2, 6]);
     }
 
     #[tokio::test]
