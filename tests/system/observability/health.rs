@@ -148,24 +148,3 @@ async fn a_follower_whose_fsync_hangs_fails_its_waits_and_the_waiters_keep_their
     healthy.release(&hold).await.ok();
     healthy.acquire(&waiter).await.ok();
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_follower_whose_fsync_hangs_stays_ready_while_it_falls_behind() {
-    let cluster = Setup::nodes(3).make();
-    start_with_disk_faults(&cluster);
-    cluster.start_all();
-    cluster.ready().await;
-    transfer(&cluster, "2").await;
-    cluster.ready().await;
-
-    set_disk_faults(&cluster, b"0000 2");
-    let (begun, hold) = (std::time::Instant::now(), Attempt::at("db").ttl_ms(600_000));
-    eventually(PATIENCE, "a follower with a working disk would be unready by now", async || {
-        cluster.retrying_client(1).acquire(&hold).await.ok();
-        let readiness = cluster.client(1).get("/readyz").await.unwrap();
-        assert!(!readiness.detail().contains("has applied no entry"), "{}", readiness.detail());
-        (begun.elapsed().as_secs() >= 5 && readiness.is_ok()).then_some(())
-    })
-    .await;
-    health_says(&cluster, 2, "node 1: the disk is hung").await;
-}

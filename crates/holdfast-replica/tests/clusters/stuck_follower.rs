@@ -1,9 +1,12 @@
 //! The readiness of a follower that receives heartbeats, but no large appends.
 
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use holdfast_core::{Metadata, VersionRange};
 use holdfast_replica::requests::{Attempt, CheckKind};
+use holdfast_replica::runtime::env::{Disk, DiskLane};
+use holdfast_replica::storage::disk::{DirectoryDisk, DiskStats};
 use holdfast_replica::storage::log::LogLimits;
 
 use crate::in_memory::{Node, adjusted_cluster, advance, advancing_wall_clock};
@@ -11,10 +14,15 @@ use crate::locks::{attempt, grant};
 
 /// Three nodes that can become idle. Large requests do not reach the last one, as with a wrong MTU.
 async fn cluster() -> Vec<Node> {
+    cluster_with_disk_stats(Arc::default()).await
+}
+
+async fn cluster_with_disk_stats(stats: Arc<DiskStats>) -> Vec<Node> {
     let versions = [VersionRange::SUPPORTED; 3];
     let nodes = adjusted_cluster(3, &versions, LogLimits::default(), &|parts| {
         parts.wall_clock = advancing_wall_clock;
         parts.housekeeping = Default::default();
+        parts.log_disk_stats = stats.clone();
     })
     .await;
     nodes[2].port.large_request_delay.send_replace(Duration::from_hours(1));
@@ -81,4 +89,33 @@ async fn a_follower_that_is_always_behind_but_makes_progress_stays_ready() {
         assert!(nodes[2].replica.status().applied_index < nodes[0].replica.status().applied_index);
         assert_fails_only(&nodes[2], &[], 100).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_time_that_a_follower_waits_for_its_disk_does_not_count_as_a_stall() {
+    // Only a real disk reports that it is busy. The nodes use its statistics, but still store their data in memory.
+    let directory = tempfile::tempdir().unwrap();
+    let disk = DirectoryDisk::open(directory.path()).unwrap();
+    let nodes = cluster_with_disk_stats(disk.stats(DiskLane::Log)).await;
+    let is_stalled = || failed_checks(&nodes[2]).contains(&CheckKind::Recovery);
+    write_large_entry(&nodes[0]).await;
+
+    let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel::<()>());
+    let hang = move |_| {
+        begin.send(()).unwrap();
+        ended.recv().unwrap_err();
+    };
+    disk.submit(DiskLane::Log, Vec::new(), Box::new(hang));
+    begun.recv().unwrap();
+    for _ in 0..100 {
+        advance(100).await;
+        assert!(!is_stalled());
+    }
+
+    drop(end);
+    drop(disk); // This waits until the disk is idle.
+    advance(2_000).await;
+    assert!(!is_stalled());
+    advance(2_000).await;
+    assert!(is_stalled());
 }
