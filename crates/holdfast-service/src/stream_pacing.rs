@@ -5,8 +5,8 @@
 //! into a few milliseconds.
 //!
 //! A busy node has long rounds with many events, so each new event also earns the streams a little time. They keep pace
-//! with a steady load. A burst for thousands of watchers needs far more time than it earns, so it runs into debt and gets
-//! only the fixed time of each round.
+//! with a steady load. A burst for thousands of watchers needs far more time than it earns, so it soon runs into debt,
+//! and then gets only the fixed time of each round.
 //!
 //! A separate task notices the end of a round. A stream cannot do that by yielding, because hyper polls a pending body
 //! again immediately. Turns are never handed back, so a stream that is no longer polled holds up no other.
@@ -25,7 +25,7 @@ const WORK_PER_ROUND: Duration = Duration::from_millis(2);
 /// The time that a new event of any lock earns.
 const CREDIT_PER_EVENT: Duration = Duration::from_micros(40);
 const CREDIT_MAX: Duration = Duration::from_millis(18);
-/// The limit lets a few thousand events repay the debt of any burst.
+/// The debt is limited, so that a few thousand events repay it even after a long burst.
 const DEBT_MAX: Duration = Duration::from_millis(100);
 const TURNS_PER_ROUND_MAX: usize = 128;
 /// How long streams wait for a busy runtime to empty its queue.
@@ -125,7 +125,7 @@ impl Round {
 }
 
 impl Credit {
-    /// Charges the time that a round has used, adds the events up to `seq`, and returns the credit, which is zero in debt.
+    /// Charges the time that a round has used, and adds the events up to `seq`. Returns the balance, but at least zero.
     fn update(&mut self, used: Duration, seq: u64) -> Duration {
         let events = u32::try_from(seq - std::mem::replace(&mut self.seq, seq)).unwrap_or(u32::MAX);
         self.level = (self.level.saturating_sub(used) + CREDIT_PER_EVENT * events).min(DEBT_MAX + CREDIT_MAX);
