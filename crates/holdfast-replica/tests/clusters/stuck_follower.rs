@@ -34,6 +34,18 @@ async fn write_large_entry(leader: &Node) {
     grant(&leader.replica, Attempt { metadata, ..attempt(&"x".repeat(500)) }).await;
 }
 
+/// Blocks the disk's log thread until the result is dropped.
+fn hang(disk: &DirectoryDisk) -> mpsc::Sender<()> {
+    let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel());
+    let block = move |_| {
+        begin.send(()).unwrap();
+        ended.recv().unwrap_err();
+    };
+    disk.submit(DiskLane::Log, Vec::new(), Box::new(block));
+    begun.recv().unwrap();
+    end
+}
+
 fn failed_checks(node: &Node) -> Vec<CheckKind> {
     let checks = node.replica.status().checks;
     checks.into_iter().filter(|check| check.failure.is_some()).map(|check| check.kind).collect()
@@ -100,22 +112,29 @@ async fn the_time_that_a_follower_waits_for_its_disk_does_not_count_as_a_stall()
     let is_stalled = || failed_checks(&nodes[2]).contains(&CheckKind::Recovery);
     write_large_entry(&nodes[0]).await;
 
-    let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel::<()>());
-    let hang = move |_| {
-        begin.send(()).unwrap();
-        ended.recv().unwrap_err();
-    };
-    disk.submit(DiskLane::Log, Vec::new(), Box::new(hang));
-    begun.recv().unwrap();
+    let hung = hang(&disk);
     for _ in 0..100 {
         advance(100).await;
         assert!(!is_stalled());
     }
 
-    drop(end);
+    drop(hung);
     drop(disk); // This waits until the disk is idle.
     advance(2_000).await;
     assert!(!is_stalled());
     advance(2_000).await;
     assert!(is_stalled());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stuck_follower_becomes_ready_when_its_disk_hangs() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = DirectoryDisk::open(directory.path()).unwrap();
+    let nodes = cluster_with_disk_stats(disk.stats(DiskLane::Log)).await;
+    write_large_entry(&nodes[0]).await;
+    advance(4_000).await;
+    assert_eq!(failed_checks(&nodes[2]), [CheckKind::Recovery]);
+
+    let _hung = hang(&disk);
+    assert!(!failed_checks(&nodes[2]).contains(&CheckKind::Recovery));
 }
