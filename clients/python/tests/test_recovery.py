@@ -175,6 +175,17 @@ def test_a_failure_to_watch_the_deadline_is_reported_with_its_cause(locks, name,
         locks.lock(name).acquire()
 
 
+def test_a_run_in_a_session_that_was_lost_to_such_a_failure_is_released_as_incomplete(locks, name, fail):
+    with locks.session(ttl=SHORT) as session:
+        with pytest.raises(holdfast.LockLost, match="MemoryError"), session.lock(name, once=HOUR) as held:
+            fail(held._hold, "_session_end")
+            assert held.lost.wait(PATIENCE)
+            assert locks.check_fence(name, held.fence)
+        assert ending(locks, name) == "released"
+        with session.lock(name, once=HOUR):
+            pass
+
+
 def test_lookups_that_run_out_of_memory_are_retried(endpoints, name, fail):
     fail(socket, "getaddrinfo", MemoryError(), MemoryError())
     with holdfast.Client(endpoints.split(",")[0].replace("127.0.0.1", "localhost")) as locks:

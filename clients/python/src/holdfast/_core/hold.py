@@ -137,6 +137,8 @@ class Hold:
 
     def end_work(self) -> None:
         """Lets a closing client release. A run is completed first, because the end of its session would void it."""
+        if self.failure and self.session:  # No client is closing, and a lock in a session would never expire.
+            self._clean_up(done=False)
         if self.is_done and self.session:
             self.session._member_completions.append(self._clean_up(done=True))
         self.work_ended.fire()
