@@ -1,9 +1,11 @@
 package holdfast.spring;
 
+import static holdfast.testbed.Waiting.eventually;
 import static java.time.Duration.ZERO;
 import static java.time.Duration.ofHours;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.catchThrowable;
 
 import holdfast.client.Holdfast;
 import holdfast.client.InMemoryCluster;
@@ -37,6 +39,12 @@ class ErrorsTest {
             return result;
         }
 
+        @Locked("fail")
+        public void failAfter(Runnable work) {
+            work.run();
+            throw new ArithmeticException();
+        }
+
         @Locked("later")
         public CompletionStage<?> later(CompletionStage<?> work) {
             return work;
@@ -61,6 +69,17 @@ class ErrorsTest {
                     shop.pass("second", "");
                 }),
                 this::areAllFree));
+    }
+
+    @Test
+    void anErrorInTheReleaseDoesNotHideTheExceptionOfTheMethod() {
+        withShop(shop -> {
+            Throwable error = catchThrowable(() -> shop.failAfter(() -> clock.failAllReads(true)));
+            clock.failAllReads(false);
+            assertThat(error).isInstanceOf(ArithmeticException.class);
+            assertThat(error.getSuppressed()).singleElement().isInstanceOf(OutOfMemoryError.class);
+            eventually(this::areAllFree);
+        });
     }
 
     @Test

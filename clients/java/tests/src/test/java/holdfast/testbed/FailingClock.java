@@ -11,14 +11,20 @@ import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
 /** Injects an error into each step of a client's call, since nearly all of them read the clock. */
 public final class FailingClock implements LongSupplier {
     private volatile Thread caller;
+    private volatile boolean failsAllReads;
     private int readsLeft;
 
     @Override
     public long getAsLong() {
-        if (Thread.currentThread().equals(caller) && --readsLeft == 0) {
+        if (failsAllReads || (Thread.currentThread().equals(caller) && --readsLeft == 0)) {
             throw new Injected();
         }
         return System.nanoTime();
+    }
+
+    /** Starts or ends a failure of every read, on all threads. */
+    public void failAllReads(boolean fails) {
+        failsAllReads = fails;
     }
 
     /** Runs the call with an error in its first read, then in its second, and so on. Each run must end cleanly. */

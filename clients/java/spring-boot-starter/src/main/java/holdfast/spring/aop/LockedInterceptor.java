@@ -4,7 +4,6 @@ import static java.util.Objects.requireNonNull;
 
 import holdfast.client.Hold;
 import holdfast.client.Holdfast;
-import holdfast.client.LockLostException;
 import holdfast.client.LockOptions;
 import holdfast.spring.Locked;
 import holdfast.spring.aop.LockedMethods.LockedMethod;
@@ -120,8 +119,10 @@ final class LockedInterceptor implements MethodInterceptor, SmartInitializingSin
     private static void releaseAfter(Throwable error, CountedHold counted) {
         try {
             counted.release();
-        } catch (LockLostException lost) {
-            error.addSuppressed(lost);
+        } catch (Throwable releaseError) {
+            if (!releaseError.equals(error)) { // The JVM reuses instances of OutOfMemoryError.
+                error.addSuppressed(releaseError);
+            }
         }
     }
 
