@@ -175,7 +175,7 @@ def test_a_failure_to_watch_the_deadline_is_reported_with_its_cause(locks, name,
         locks.lock(name).acquire()
 
 
-def test_a_run_in_a_session_that_was_lost_to_such_a_failure_is_released_as_incomplete(locks, name, fail):
+def test_a_failed_deadline_watch_releases_a_run_in_a_session_without_completing_it(locks, name, fail):
     with locks.session(ttl=SHORT) as session:
         with pytest.raises(holdfast.LockLost, match="MemoryError"), session.lock(name, once=HOUR) as held:
             fail(held._hold, "_session_end")

@@ -102,6 +102,7 @@ class Guard:
         is_last = self._claim.close()
         reason = self.loss_reason
         # A closing client keeps its leases until the work has ended, so the run still counts.
+        # A failed deadline watch has the same reason, but is a real loss.
         hold.is_done |= done and is_last and reason in (None, "closed") and not hold.failure
         if reason and (reason == "closed" or not is_last):
             if is_last:

@@ -136,10 +136,12 @@ class Hold:
             yield Wait(self._clean_up(done=self.is_done), until=self._core.now + CLEANUP_WAIT)
 
     def end_work(self) -> None:
-        """Lets a closing client release. A run is completed first, because the end of its session would void it."""
-        if self.failure and self.session:  # No client is closing, and a lock in a session would never expire.
+        """Allows the release of a hold that was lost with the reason "closed", now that its work has stopped."""
+        if self.failure and self.session:
+            # No closing client will release this lock, and it would not expire while its session is renewed.
             self._clean_up(done=False)
         if self.is_done and self.session:
+            # The run is completed first, because the end of its session would void it.
             self.session._member_completions.append(self._clean_up(done=True))
         self.work_ended.fire()
 
