@@ -20,7 +20,7 @@ use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
 use crate::security::tls::{Certs, https, shows};
 
-const LATEST_RELEASE: &str = "holdfast-2d82e93";
+const LATEST_RELEASE: &str = "holdfast-9bdd048";
 /// The newest cluster version that it supports.
 const LATEST_RELEASE_VERSION: u64 = 7;
 
@@ -154,6 +154,12 @@ async fn a_rolling_upgrade_from_version_6_fails_no_call_under_load() {
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_rolling_upgrade_from_version_7_of_release_0_8_and_back_fails_no_call_under_load() {
     rolling_upgrade_and_back("holdfast-ed79157").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_7_of_release_0_9_and_back_fails_no_call_under_load() {
+    rolling_upgrade_and_back("holdfast-2d82e93").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
