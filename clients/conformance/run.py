@@ -23,6 +23,8 @@ from player import Failure, Handshakes, Json, Player, Request, body_of, load_cas
 
 NODES = 3
 POLL_S = 0.01
+# These are off by default, so that a client that passes the kit keeps passing it.
+OPT_IN = {"short_waits"}
 
 
 def main() -> int:
@@ -30,14 +32,16 @@ def main() -> int:
     cases = load_cases()
     known = sorted({feature for case in cases for feature in case["needs"]})
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--features", default=",".join(known), help="supported features (default: %(default)s)")
+    default = ",".join(feature for feature in known if feature not in OPT_IN)
+    parser.add_argument("--features", default=default, help="supported features (default: %(default)s)")
+    parser.add_argument("--also", default="", metavar="FEATURES", help="further features, such as short_waits")
     parser.add_argument("--without", default="", metavar="FEATURES", help="features that the client does not support")
     parser.add_argument("--only", default="", metavar="TEXT", help="run only the cases whose name contains TEXT")
     parser.add_argument("--jobs", type=int, default=4, help="number of cases to run in parallel (default: %(default)s)")
     parser.add_argument("driver", nargs="+", help="the driver's command line, after --")
     args = parser.parse_args()
     lacking = set(args.without.replace(",", " ").split())
-    features = set(args.features.replace(",", " ").split()) - lacking
+    features = set(f"{args.features} {args.also}".replace(",", " ").split()) - lacking
     chosen = [case for case in cases if args.only in case["name"] and features.issuperset(case["needs"])]
     if unknown := sorted((features | lacking).difference(known)):
         parser.error(f"there is no feature {unknown[0]}; choose from {', '.join(known)}")
