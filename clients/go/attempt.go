@@ -10,7 +10,9 @@ import (
 )
 
 const (
-	requestWaitMax = 10 * time.Minute
+	// resendMargin is how late a resend may be and still keep its place in the queue. A frozen process leaves the
+	// queue after that.
+	resendMargin = 10 * time.Second
 	// overlap is how long a long poll stays open after its replacement is sent.
 	overlap = 5 * time.Second
 	// waitGrace is extra time after a wait ends, for the node's timeout response to arrive.
@@ -109,7 +111,7 @@ func (a *attempt) askWithToken(ctx context.Context) granted {
 		index, sent := c.current.Load(), c.now()
 		var wait time.Duration
 		if a.mayWait {
-			wait = min(max(a.waitEnd-sent, 0), requestWaitMax)
+			wait = min(max(a.waitEnd-sent, 0), c.longPoll+resendMargin)
 		}
 		timeout := tryTimeoutMax // The probes find a frozen node.
 		if wait <= probeEvery {

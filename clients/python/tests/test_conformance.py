@@ -31,7 +31,8 @@ def test_the_core_conforms(case):
 
 @pytest.mark.parametrize("shell", ["sync", "async"])
 def test_the_package_conforms(shell):
-    assert runner("--jobs=2", "--", sys.executable, ROOT / "clients/python/tests/driver.py", shell) == 0
+    driver = ROOT / "clients/python/tests/driver.py"
+    assert runner("--jobs=2", "--also=short_waits", "--", sys.executable, driver, shell) == 0
 
 
 @pytest.mark.parametrize(("shell", "only"), [("sync", ""), ("async", "a_holder_fails_over")])

@@ -9,7 +9,7 @@ import { FakeClient } from "holdfast-client/testing";
 import { parseMessages } from "../dist/calls/watch.js";
 import { Revocations } from "../dist/http/revocations.js";
 import { systemClock } from "../dist/time/clock.js";
-import { temporaryDirectory } from "./support.js";
+import { eventually, temporaryDirectory } from "./support.js";
 
 function seededRandom(seed) {
   let state = seed;
@@ -18,6 +18,30 @@ function seededRandom(seed) {
     return state % below;
   };
 }
+
+test("the fake's waiters keep their order across five minutes of fake time", async (t) => {
+  t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  const locks = new FakeClient();
+  t.after(() => locks.close());
+  const queue = async () => (await locks.get("db")).queue.map((it) => it.owner).join();
+  const held = await locks.lock("db");
+  const served = [];
+  const turn = (owner) => locks.withLock("db", { owner, waitMs: Infinity }, () => served.push(owner));
+  const turns = [];
+  for (const owner of ["first", "second"]) {
+    turns.push(turn(owner));
+    await eventually(async () => (await queue()).endsWith(owner));
+    t.mock.timers.tick(20_000);
+  }
+  for (let passedMs = 0; passedMs < 300_000; passedMs += 20_000) {
+    await locks.withLock("other", () => {}); // Any event makes the fake's waiters read the clock.
+    assert.equal(await queue(), "first,second");
+    t.mock.timers.tick(20_000);
+  }
+  await held.release();
+  await Promise.all(turns);
+  assert.deepEqual(served, ["first", "second"]);
+});
 
 test("a wrong argument gets an error that names field and limit", async () => {
   const locks = new FakeClient();

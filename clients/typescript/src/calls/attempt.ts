@@ -23,7 +23,10 @@ import {
 import { type Granted, Requests } from "./requests.js";
 import { labelOf, type Target } from "./target.js";
 
-const REQUEST_WAIT_MAX_MS = 600_000;
+/** How late a resend may be and still keep its place in the queue. A frozen process leaves the queue after that. */
+const RESEND_MARGIN_MS = 10_000;
+/** Fake timers advance the fake's waits but not its resends, so a short request would lose its place. */
+const FAKE_WAIT_MAX_MS = 600_000;
 const OVERLAP_MS = 5000;
 /** Extra time after a wait ends, for the node's timeout response to arrive. */
 const GRACE_MS = 1000;
@@ -130,8 +133,9 @@ export class Attempt {
   async #ask(): Promise<CallResult<Granted>> {
     const cluster = this.#cluster;
     const retries = new Retries(cluster, this.#limit);
+    const waitMaxMs = cluster.transport.waitClock ? FAKE_WAIT_MAX_MS : cluster.settings.longPollMs + RESEND_MARGIN_MS;
     for (;;) {
-      const waitMs = this.#mayWait ? Math.ceil(Math.min(this.#waitLeftMs(), REQUEST_WAIT_MAX_MS)) : 0;
+      const waitMs = this.#mayWait ? Math.ceil(Math.min(this.#waitLeftMs(), waitMaxMs)) : 0;
       const newest = cluster.send(cluster.node, this.requests.acquire(waitMs), retries);
       this.#open.push(newest);
       this.#keepOpen(2);

@@ -56,6 +56,7 @@ impl Client {
         };
         let mut admission = Admission::new(self, target, acquire);
         let mut backoff = Backoff::up_to(backoff::PAUSE_MAX);
+        let mut early_timeout = None;
         let attempts = async {
             loop {
                 let _permit = admission.next().await?;
@@ -67,6 +68,16 @@ impl Client {
                         admission.has_polled = true;
                         *in_use = None;
                         continue;
+                    }
+                    Err(CallError::Refused(refusal))
+                        if refusal.is(ErrorCode::WaitTimeout) && admission.is_waiting() =>
+                    {
+                        // The place in the queue was lost, but even a supplied token can queue again.
+                        early_timeout = Some(refusal);
+                    }
+                    // If the wait has ended just after that timeout, the last request did not wait.
+                    Err(CallError::Refused(refusal)) if refusal.is(ErrorCode::Held) => {
+                        return Err(CallError::Refused(early_timeout.unwrap_or(refusal)));
                     }
                     Err(error) if acquire.token.is_none() && self.can_start_over(&error, &admission) => {}
                     result => return result,
@@ -83,16 +94,9 @@ impl Client {
 
     fn can_start_over(&self, error: &CallError, admission: &Admission<'_>) -> bool {
         let CallError::Refused(refusal) = error else { return false };
-        let is_waiting = admission.is_waiting();
-        match refusal.code {
-            // The response with the grant was lost, and the hold has ended since.
-            Some(ErrorCode::LeaseReleased | ErrorCode::LeaseExpired) => {
-                is_waiting || self.now() < admission.admitted.after(self.shared.timeout)
-            }
-            // The place in the queue was lost before the end of the wait.
-            Some(ErrorCode::WaitTimeout) => is_waiting,
-            _ => false,
-        }
+        // The response with the grant was lost, and the hold has ended since.
+        matches!(refusal.code, Some(ErrorCode::LeaseReleased | ErrorCode::LeaseExpired))
+            && (admission.is_waiting() || self.now() < admission.admitted.after(self.shared.timeout))
     }
 
     /// Checks whether the attempt is blocked by a lock that a parent process holds.

@@ -28,8 +28,8 @@ use crate::time::backoff;
 use crate::time::clock::Moment;
 use crate::time::schedule::Interval;
 
-/// The service's longest wait for one request.
-const WAIT_MAX: Duration = Duration::from_secs(600);
+/// How late a resend may be and still keep its place in the queue. A frozen process leaves the queue after that.
+const RESEND_MARGIN: Duration = Duration::from_secs(10);
 /// How long a replaced request stays open.
 const OVERLAP: Duration = Duration::from_secs(5);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
@@ -156,7 +156,8 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
     /// Starts a request to endpoint `at`.
     fn send(&mut self, at: usize, route: Route) {
         let (client, token, now) = (self.client, self.token, self.client.now());
-        let wait = self.wait_end.map_or(WAIT_MAX, |end| end.since(now).min(WAIT_MAX));
+        let wait_max = client.shared.long_poll + RESEND_MARGIN;
+        let wait = self.wait_end.map_or(wait_max, |end| end.since(now).min(wait_max));
         let left = self.started.after(client.shared.timeout).since(now);
         let timeout = match (wait.is_zero(), left.is_zero()) {
             (true, true) => self.timeout,

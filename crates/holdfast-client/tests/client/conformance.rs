@@ -18,7 +18,7 @@ fn the_client_passes_the_conformance_kit() {
     let mut runner =
         std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/conformance/run.py"));
     // The client runs no work, and has no `close`: a guard outlives it.
-    runner.args(["--without", "close", "--"]).arg(std::env::current_exe().unwrap());
+    runner.args(["--also", "short_waits", "--without", "close", "--"]).arg(std::env::current_exe().unwrap());
     runner.args(["--exact", "conformance::driver", "--ignored", "--nocapture", "--quiet"]);
     assert!(runner.env("PYTHONDONTWRITEBYTECODE", "1").status().unwrap().success());
 }

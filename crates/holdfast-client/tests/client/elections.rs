@@ -24,7 +24,7 @@ async fn a_campaign_waits_sends_its_value_and_renews_its_leadership() {
     let fake = agreeing(Duration::from_millis(900)).await;
     let mut lead = leads(&fake, Duration::from_millis(900)).await;
     let asked = &fake.seen("campaign")[0];
-    assert_eq!((asked.path.as_str(), asked.wait_ms()), ("/v1/elections/db/campaign", 600_000));
+    assert_eq!((asked.path.as_str(), asked.wait_ms()), ("/v1/elections/db/campaign", 35_000));
     assert_eq!((&asked.body["value"], asked.body.get("metadata")), (&json!("http://me/"), None));
     assert_eq!((lead.fence(), lead.owner(), lead.token().expose()), (7, "tester", asked.token()));
     fake.until_seen("renew", 2).await;

@@ -35,7 +35,7 @@ async fn a_wait_of_two_hours_spans_many_requests_with_one_token() {
     }
     let mut guard = waiting.await.unwrap().unwrap();
     let seen = fake.seen("acquire");
-    assert!(seen.iter().all(|seen| seen.wait_ms() == 600_000 && seen.token() == guard.token().expose()));
+    assert!(seen.iter().all(|seen| seen.wait_ms() == 35_000 && seen.token() == guard.token().expose()));
     guard.release().await.unwrap();
 }
 
@@ -92,6 +92,7 @@ async fn a_long_poll_repeats_with_the_same_token_and_closes_the_old_request() {
     let mut guard = request(&client, LONG).wait_forever().acquire().await.unwrap();
     let seen = fake.seen("acquire");
     assert!(seen.iter().all(|seen| seen.token() == guard.token().expose()));
+    assert!(seen.iter().all(|seen| seen.wait_ms() == 11_000));
     assert!(seen[4].at - seen[0].at >= Duration::from_secs(3), "one a second");
     assert!(fake.open_max() <= 4, "{} connections", fake.open_max());
     guard.release().await.unwrap();

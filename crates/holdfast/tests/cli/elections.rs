@@ -32,7 +32,7 @@ async fn elect_runs_the_command_as_leader_with_the_same_variables_as_lock() {
     assert_eq!(output.status.code(), Some(7), "{}", stderr(&output));
     let asked = &fake.seen("campaign")[0];
     assert_eq!(notes.line("env").await, format!("db 7 me {}", asked.token()));
-    assert_eq!((&asked.body["value"], asked.wait_ms()), (&json!({"url": "http://me/"}), 600_000));
+    assert_eq!((&asked.body["value"], asked.wait_ms()), (&json!({"url": "http://me/"}), 35_000));
     assert_eq!(asked.body["ttl_ms"], 60_000);
     assert_eq!(fake.seen("release")[0].token(), asked.token());
 }
@@ -41,10 +41,10 @@ async fn elect_runs_the_command_as_leader_with_the_same_variables_as_lock() {
 async fn elect_waits_like_lock_and_reads_its_value_from_the_environment() {
     let fake = agreeing(60_000).await;
     for (flags, wait_ms, value) in [
-        (&[][..], 600_000, json!(5)),
+        (&[][..], 35_000, json!(5)),
         (&["--wait", "7s"], 7_000, json!(5)),
         (&["--no-wait", "--value", "-1"], 0, json!(-1)),
-        (&["--value", "null"], 600_000, Value::Null),
+        (&["--value", "null"], 35_000, Value::Null),
     ] {
         let mut command = elect(&fake, flags, "true");
         command.env("HOLDFAST_VALUE", "5");

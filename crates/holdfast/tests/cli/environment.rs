@@ -61,7 +61,7 @@ async fn an_empty_variable_counts_as_not_set_for_every_option() {
         assert_eq!(with_all_empty(&fake, arguments).await, (Some(0), String::new()), "{arguments:?}");
     }
     let asked = &fake.seen("acquire")[0];
-    assert_eq!((asked.wait_ms(), &asked.body["ttl_ms"]), (600_000, &60_000.into()));
+    assert_eq!((asked.wait_ms(), &asked.body["ttl_ms"]), (35_000, &60_000.into()));
 }
 
 #[tokio::test]

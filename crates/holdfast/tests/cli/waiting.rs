@@ -42,14 +42,14 @@ async fn a_signal_ends_the_wait_within_a_second_when_no_node_responds() {
 async fn wait_limits_the_wait_and_a_flag_overrides_the_environment() {
     type Case = (&'static [&'static str], &'static [(&'static str, &'static str)], u64);
     let cases: [Case; 8] = [
-        (&[], &[], 600_000),
-        (&["--wait", "2h"], &[], 600_000),
-        (&["--wait", "1m30s"], &[], 90_000),
+        (&[], &[], 35_000),
+        (&["--wait", "2h"], &[], 35_000),
+        (&["--wait", "1m30s", "--long-poll", "2m"], &[], 90_000),
         (&["--no-wait"], &[], 0),
         (&[], &[("HOLDFAST_WAIT", "5s")], 5_000),
         (&["--no-wait"], &[("HOLDFAST_WAIT", "5s")], 0),
         (&["--wait", "7s"], &[("HOLDFAST_WAIT", "5s"), ("HOLDFAST_NO_WAIT", "true")], 7_000),
-        (&[], &[("HOLDFAST_NO_WAIT", "0")], 600_000),
+        (&[], &[("HOLDFAST_NO_WAIT", "0")], 35_000),
     ];
     let fake = agreeing(60_000).await;
     for (flags, environment, wait_ms) in cases {

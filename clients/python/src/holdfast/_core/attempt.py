@@ -20,7 +20,8 @@ from .target import Target
 from .tasks import Operation, Task, Wait
 from .wire import Failure, Json
 
-_REQUEST_WAIT_MAX = 600.0
+# How late a resend may be and still keep its place in the queue. A frozen process leaves the queue after that.
+_RESEND_MARGIN = 10.0
 _OVERLAP = 5.0
 # Extra time after a wait ends, for the node's timeout response to arrive.
 _GRACE = 1.0
@@ -152,8 +153,9 @@ class Attempt:
         core = self._core
         retries = Retries(core, self._limit)
         read = partial(self._target.read_grant, self.token)
+        wait_max = core.config.long_poll + _RESEND_MARGIN if self._may_wait else 0
         while True:
-            node, wait = core.node, min(max(self._wait_end - core.now, 0), _REQUEST_WAIT_MAX) if self._may_wait else 0
+            node, wait = core.node, min(max(self._wait_end - core.now, 0), wait_max)
             timeout = min(
                 wait + (TIMEOUT_MAX if wait > PROBE_EVERY else retries.next_timeout()), self._limit - core.now
             )

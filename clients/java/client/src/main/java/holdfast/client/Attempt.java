@@ -29,7 +29,9 @@ import org.jspecify.annotations.Nullable;
  * unavailable. The old request stays open briefly, because disconnecting first would lose the position in the queue.
  */
 final class Attempt {
-    private static final long REQUEST_WAIT_MAX_MS = 600_000;
+    /** How late a resend may be and still keep its place in the queue. A frozen process leaves the queue after that. */
+    private static final long RESEND_MARGIN_MS = 10_000;
+
     private static final long OVERLAP_MS = 4000;
     private static final long PROBE_INTERVAL_MS = 2000;
     /** How long after the end of a wait the response may take. */
@@ -193,7 +195,7 @@ final class Attempt {
     private Outcome waitWithToken() throws InterruptedException {
         while (true) {
             Node node = cluster.current();
-            long waitMs = Math.min(Math.max(waitEnd - scheduler.now(), 0), REQUEST_WAIT_MAX_MS);
+            long waitMs = Math.min(Math.max(waitEnd - scheduler.now(), 0), longPollMs + RESEND_MARGIN_MS);
             Exchange exchange =
                     node.exchange(retries.tryOf(target.acquire(token, options, waitMs)), target.grantFor(token));
             exchanges.removeIf(it -> it.outcome().isDone());
