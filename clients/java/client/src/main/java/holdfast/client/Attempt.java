@@ -10,7 +10,6 @@ import holdfast.client.internal.failover.Outcome;
 import holdfast.client.internal.failover.Outcome.Failure;
 import holdfast.client.internal.failover.Retries;
 import holdfast.client.internal.http.Json;
-import java.security.SecureRandom;
 import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.List;
@@ -38,8 +37,6 @@ final class Attempt {
     private static final long GRACE_MS = 2000;
     /** After it has reached the cluster once, an unlimited wait tolerates an outage of this many timeouts. */
     private static final int OUTAGE_TIMEOUTS = 6;
-
-    private static final SecureRandom RANDOM = new SecureRandom();
 
     private final Leases leases;
     private final Cluster cluster;
@@ -327,7 +324,7 @@ final class Attempt {
     private void newToken() {
         Futures.join(abandonToken());
         byte[] bytes = new byte[16];
-        RANDOM.nextBytes(bytes);
+        Entropy.RANDOM.nextBytes(bytes);
         token = HexFormat.of().formatHex(bytes);
         inDoubt = true;
     }

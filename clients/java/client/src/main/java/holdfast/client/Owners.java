@@ -7,17 +7,16 @@ import java.net.InetAddress;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.UUID;
-import java.util.concurrent.atomic.AtomicLong;
 
 /** Default owners. Each attempt gets its own, because the cluster treats an owner as one party in a deadlock. */
 final class Owners {
     private static final int PREFIX_BYTES_MAX = Limits.OWNER_BYTES_MAX - ("/" + Long.MAX_VALUE).length();
-    private static final AtomicLong COUNT = new AtomicLong();
 
     private Owners() {}
 
+    /** The number is random, because other processes may have the same prefix. */
     static String next(String prefix) {
-        return prefix + "/" + COUNT.incrementAndGet();
+        return prefix + "/" + Integer.toUnsignedString(Entropy.RANDOM.nextInt());
     }
 
     /** Shortens a label so that a number can be appended. */
