@@ -1,8 +1,8 @@
 /** The requests that acquire, renew and release a target. */
 
-import { randomBytes } from "node:crypto";
 import { type Call, type Fields, isObject, namedPath } from "../http/wire.js";
 import type { Grant } from "../model/held.js";
+import { freshBytes } from "./entropy.js";
 import type { Target } from "./target.js";
 
 /** The response to an acquire or a renewal. */
@@ -21,7 +21,7 @@ export class Requests {
 
   constructor(
     readonly target: Target,
-    readonly token = randomBytes(16).toString("hex"),
+    readonly token = freshBytes(16).toString("hex"),
   ) {}
 
   acquire(waitMs: number): Call<Granted> {

@@ -9,6 +9,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { hostname } from "node:os";
 import { threadId } from "node:worker_threads";
 import type { Cluster } from "../calls/cluster.js";
+import { freshBytes } from "../calls/entropy.js";
 import { getLock } from "../calls/queries.js";
 import type { Claim, Target } from "../calls/target.js";
 import { DeadlockError } from "../model/errors.js";
@@ -17,7 +18,7 @@ import type { Lease } from "./lease.js";
 const scopes = new AsyncLocalStorage<readonly Lease[]>();
 /** The holds whose owner an inner attempt uses. */
 const lent = new WeakSet<Lease>();
-let ownerCount = 0;
+const OWNER_BYTES_MAX = 256;
 
 export function runInScope<T>(lease: Lease, work: () => T): T {
   lease.hasScope = true;
@@ -67,8 +68,15 @@ export function defaultOwner(cluster: Cluster): { owner: string; giveBack(): voi
     lent.add(outer);
     return { owner: String(outer.requests.target.fields.owner), giveBack: () => lent.delete(outer) };
   }
+  return { owner: newOwner(), giveBack() {} };
+}
+
+/** The number is random, because other processes may have the same label. */
+function newOwner(): string {
   const label = process.env.HOLDFAST_OWNER || `${hostname()}:${process.pid}`;
-  return { owner: `${label}${threadId ? `.${threadId}` : ""}#${++ownerCount}`, giveBack() {} };
+  const suffix = `${threadId ? `.${threadId}` : ""}#${freshBytes(4).readUInt32BE()}`;
+  const room = Buffer.allocUnsafe(OWNER_BYTES_MAX - suffix.length);
+  return room.toString("utf8", 0, room.write(label)) + suffix; // `write` stops before a character that does not fit.
 }
 
 /** Throws if the caller would wait for itself. An explicit `owner` identifies the caller instead of the scope. */
