@@ -2,16 +2,19 @@ package holdfast
 
 import (
 	"context"
+	"crypto/rand"
+	"encoding/binary"
 	"fmt"
 	"strconv"
 	"strings"
-	"sync/atomic"
 )
 
-// ownerCount numbers the default owners of all clients in this process.
-var ownerCount atomic.Uint64
-
-func (c *Client) newOwner() string { return fmt.Sprintf("%s/%d", c.label, ownerCount.Add(1)) }
+// newOwner appends a random number to the label, because other processes may have the same label.
+func (c *Client) newOwner() string {
+	var number [4]byte
+	_, _ = rand.Read(number[:]) // It never returns an error.
+	return fmt.Sprintf("%s/%d", c.label, binary.BigEndian.Uint32(number[:]))
+}
 
 // setDefaultOwner gives a nested lock the owner of the enclosing hold, so that the cluster can detect deadlocks.
 // Concurrent nested locks are independent of each other, so only one at a time inherits the owner.

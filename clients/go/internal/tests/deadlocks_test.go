@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
+	"strings"
 	"testing"
 
 	"holdfast.example/holdfast"
@@ -73,6 +75,19 @@ func TestUnrelatedGoroutinesHaveDifferentOwners(t *testing.T) {
 	second := must(later(func() (*holdfast.Held, error) { return s.locks.Lock(first.Context(), s.name, holdfast.Shared()) })())
 	contains(t, first.Owner(), "billing/")
 	same(t, first.Owner() != second.Owner(), true)
+}
+
+// A counter would give every process with this label the same owners.
+func TestDefaultOwnersHaveRandomNumbers(t *testing.T) {
+	t.Setenv("HOLDFAST_OWNER", strings.Repeat("é", 128))
+	s, largest := newScene(t, connect(t), connect(t)), uint64(0)
+	for range 4 {
+		held := s.lock()
+		_, number, _ := strings.Cut(held.Owner(), "é/")
+		largest = max(largest, must(strconv.ParseUint(number, 10, 32)))
+		ok(t, held.Release(s.ctx))
+	}
+	same(t, largest > 1<<22, true)
 }
 
 func TestWaitForTheEnclosingCommandsLockIsADeadlock(t *testing.T) {

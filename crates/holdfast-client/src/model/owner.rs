@@ -5,13 +5,12 @@
 
 use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_api::Token;
 use holdfast_core::Owner;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-/// Leaves room for a slash and a 64-bit number.
+/// Leaves room for the suffix of any default owner.
 const LABEL_LEN_MAX: usize = Owner::LEN_MAX - 21;
 
 tokio::task_local! {
@@ -42,10 +41,9 @@ impl DefaultOwner {
         format!("{}/attempt-{:08x}", self.0, hasher.finish() >> 32)
     }
 
-    /// An owner that nothing else in this process uses.
+    /// A new owner. Its number is random, because other processes may have the same label.
     pub(crate) fn unique(&self) -> String {
-        static NEXT: AtomicU64 = AtomicU64::new(1);
-        format!("{}/{}", self.0, NEXT.fetch_add(1, Ordering::Relaxed))
+        format!("{}/{}", self.0, getrandom::u32().expect("the system has a source of randomness"))
     }
 
     /// The owner for a guard. The caller keeps the reservation until the attempt or the hold ends.

@@ -1,5 +1,7 @@
 //! A client from the environment, and its default owners.
 
+use std::collections::HashSet;
+
 use holdfast_client::{Acquire, AcquireError, Client, ClientBuilder};
 
 use crate::fake::{Fake, Pki};
@@ -18,6 +20,7 @@ async fn the_environment_sets_endpoints_credentials_and_owner() {
         client.acquire("single", &Acquire::default()).await.unwrap();
         return;
     }
+    let mut numbers = HashSet::new();
     for owner in ["billing", ""] {
         let pki = Pki::new();
         let fake = Fake::start_tls(&pki, |seen| keep(seen, LONG)).await;
@@ -34,9 +37,11 @@ async fn the_environment_sets_endpoints_credentials_and_owner() {
         let requests = fake.all();
         let mut owners: Vec<_> = requests.iter().filter_map(|seen| seen.body["owner"].as_str()).collect();
         owners.dedup();
-        assert_eq!(owners, [1, 2, 3].map(|number| format!("{label}/{number}")));
+        let number = |owner: &&str| owner.strip_prefix(&format!("{label}/")).unwrap().parse::<u32>().unwrap();
+        numbers.extend(owners.iter().map(number));
         assert_eq!(requests[0].authorization.as_deref(), Some("Bearer hfk_test"));
     }
+    assert_eq!(numbers.len(), 6, "each process numbers its three owners differently");
 }
 
 #[tokio::test]
