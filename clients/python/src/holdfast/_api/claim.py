@@ -10,7 +10,6 @@ import threading
 import warnings
 import weakref
 from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 
 from .._core.hold import Hold
@@ -73,7 +72,7 @@ class Claim:
 class KeptHold:
     """A hold that is renewed for as long as this object lives."""
 
-    def __init__(self, runtime: Runtime, target: Target, owner: str, session: KeptHold | None) -> None:
+    def __init__(self, runtime: Runtime, target: Target, session: KeptHold | None) -> None:
         self.runtime = runtime
         engine = runtime.engine()
         # A session's locks stay on its engine, even if that engine has just failed.
@@ -82,7 +81,6 @@ class KeptHold:
         self.can_see_loss = False
         """Whether the holder listens for a loss, or has been told that its client is closed."""
         self.session = session  # Keeps the session from being collected while its locks are in use.
-        target = replace(target, fields={**target.fields, "owner": owner})
         self.hold: Hold = Hold(self.engine.core, target, session.hold if session else None)
         self.listeners = LossListeners()
         self.hold.on_loss = partial(_on_loss, self.engine, weakref.ref(self.hold), self.listeners)

@@ -1,19 +1,14 @@
-"""Tracks the claims that enclose a call, to choose its default owner, allow reentry and detect self-deadlock."""
+"""Tracks the claims that enclose a call, to allow reentry and detect self-deadlock."""
 
 from __future__ import annotations
 
-import hashlib
-import itertools
 import math
-import os
-import socket
 import threading
 import weakref
 from contextvars import ContextVar
 
 from .._core.target import Target
 from .._core.wire import Json
-from .._io import threads
 from .._io.log import log
 from .._io.runtime import Runtime
 from ..errors import Deadlock, NestedWait
@@ -26,7 +21,6 @@ _REMEMBERED_MAX = 64
 # An open claim stays here until a later one replaces the tuple: its block may end in another context.
 _claims: ContextVar[tuple[weakref.ref[Claim], ...]] = ContextVar("holdfast.claims", default=())
 _loop_thread = threading.local()
-_parties = itertools.count(1)
 
 
 def remember(claim: Claim) -> None:
@@ -44,21 +38,6 @@ def in_context() -> list[Claim]:
 
 def has_rival_in_context(runtime: Runtime, target: Target) -> bool:
     return bool(_rivals(in_context(), runtime, target))
-
-
-def default_owner(runtime: Runtime, target: Target, place: Place) -> str:
-    """Gives nested locks the same owner, because the cluster detects deadlocks between owners."""
-    if runtime.settings.owner:
-        return runtime.settings.owner
-    process = runtime.settings.process_label or f"{socket.gethostname()}:{os.getpid()}"
-    if target.kind == "election" or (threads.is_main() and not place.task):
-        return process
-    if target.token:  # Whoever repeats the attempt must name the same owner.
-        return f"{process}/attempt-{hashlib.sha256(target.token.encode()).hexdigest()[:8]}"
-    for outer in in_context():
-        if outer.is_held and outer.place.worker is place.worker and outer.kept.hold.owner.startswith(f"{process}/"):
-            return outer.kept.hold.owner
-    return f"{process}/{'task' if place.task else 'thread'}-{next(_parties)}"
 
 
 def reenter(runtime: Runtime, target: Target, place: Place, *, is_block: bool) -> Claim | None:

@@ -16,6 +16,7 @@ from . import abandoned, completion, nesting
 from .claim import Claim, KeptHold
 from .guard import Guard, SessionGuard
 from .open_claims import OpenClaims
+from .owners import with_default_owner
 from .place import Place
 from .waiting import current_caller
 
@@ -83,10 +84,10 @@ class LockRequest(Generic[G]):
         check = partial(nesting.refuse_wait_for_itself, runtime, target, place, blocks_thread=self._blocks_thread)
         check()
         nesting.warn_of_own_guard(runtime, target, place)
-        owner = target.fields.get("owner")
-        if owner is None:
-            owner = session.owner if session else nesting.default_owner(runtime, target, place)
-        kept = KeptHold(runtime, target, owner, session._claim.kept if session else None)
+        owned = target
+        if "owner" not in target.fields:
+            owned = target.with_owner(session.owner) if session else with_default_owner(runtime, target, place)
+        kept = KeptHold(runtime, owned, session._claim.kept if session else None)
         # A task may begin to wait before the task that holds the lock begins to await it.
         may_be_nested = target.wait and nesting.has_rival_in_context(runtime, target)
         return self._guard(Claim(kept, target, place, is_block=is_block)), check if may_be_nested else None

@@ -47,6 +47,10 @@ class Attempt:
         self._had_contact = False
         self._failing_since: float | None = None
 
+    @property
+    def owner(self) -> str:
+        return str(self._target.fields["owner"])
+
     def run(self) -> Operation[Granted]:
         """Returns the send time of the successful request, and the grant."""
         core = self._core
@@ -142,6 +146,9 @@ class Attempt:
                 return not target.token
             case "wait_timeout" | "queue_full":
                 return now < self._wait_end
+            case "deadlock" if target.owner_after_deadlock and (owner := target.owner_after_deadlock()):
+                self._target = target.with_owner(owner)
+                return True
             case "limit_conflict" if target.any_limit:
                 share, limit = target.shares[target.name], refusal.problem.get("limit") or 0
                 self._target = replace(target, shares={target.name: {**share, "limit": limit}})

@@ -64,7 +64,7 @@ class Hold:
 
     @property
     def owner(self) -> str:
-        return self.grant.owner if self.target.is_take_over else str(self.target.fields["owner"])
+        return self.grant.owner if self.target.is_take_over else self._attempt.owner
 
     @property
     def is_detached(self) -> bool:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 from ..models import Fenced, LockGrant, parse
@@ -35,6 +35,8 @@ class Target:
     any_limit: bool
     is_take_over: bool = False
     """The service has a hold under `token` already, and a renewal takes the place of the acquire."""
+    owner_after_deadlock: Callable[[], str | None] | None = field(default=None, repr=False)
+    """Returns another owner to retry with, if the deadlock was caused only by the choice of the owner."""
 
     @classmethod
     def of(cls, kind: Kind, names: Iterable[str] | Mapping[str, Share], options: Mapping[str, Any]) -> Target:
@@ -58,6 +60,9 @@ class Target:
     @property
     def label(self) -> str:
         return "the session" if self.kind == "session" else "lock " + ", ".join(map(repr, self.shares))
+
+    def with_owner(self, owner: str) -> Target:
+        return replace(self, fields={**self.fields, "owner": owner}, owner_after_deadlock=None)
 
     def acquire(self, token: str, wait: float) -> Request:
         fields = {**self.fields, "token": token}

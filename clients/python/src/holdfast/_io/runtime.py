@@ -102,19 +102,19 @@ def _stop(reference: weakref.ref[Engine], within: float) -> None:
         engine.stop(within)
 
 
-def _live_engines() -> list[Engine]:
+def live_engines() -> list[Engine]:
     return [engine for reference in _engines.copy() if (engine := reference())]
 
 
 def _after_fork_in_child() -> None:
-    _inherited[:] = _live_engines()
+    _inherited[:] = live_engines()
     for engine in _inherited:
         engine.close_inherited_sockets()
 
 
 @atexit.register
 def _release_at_exit() -> None:
-    for engine in _live_engines():
+    for engine in live_engines():
         with suppress(ClientClosed):
             engine.run(engine.holders.abandon_unused(Caller()), shielded=True)
 
