@@ -4,7 +4,7 @@ import signal
 
 import pytest
 
-from support import BINARY, HOUR, SHORT, ending, eventually, has_outlived_its_ttl
+from support import BINARY, HOUR, PATIENCE, SHORT, ending, eventually, has_outlived_its_ttl
 
 GEVENT = "import gevent.monkey; gevent.monkey.patch_all()"
 
@@ -116,6 +116,19 @@ def test_gevents_greenlets_exclude_each_other_and_renew(python):
         gevent.joinall([gevent.spawn(work, seconds) for seconds in ({SHORT}, 0.01, 0.01)], raise_error=True)
     """
     assert python(code, first=GEVENT).wait() == 0
+
+
+@pytest.mark.parametrize(("stop", "status"), [("SystemExit(3)", 3), ("KeyboardInterrupt", -signal.SIGINT)])
+def test_a_signal_handler_that_runs_in_gevents_engine_greenlet_stops_the_process(python, stop, status):
+    code = f"""
+        import signal
+        def handler(*_):
+            raise {stop}
+        signal.signal(signal.SIGTERM, handler)
+        locks._source().engine().post(lambda: signal.raise_signal(signal.SIGTERM))
+        gevent.sleep({PATIENCE})
+    """
+    assert python(code, first=GEVENT).wait() == status
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])

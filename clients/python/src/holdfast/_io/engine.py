@@ -146,9 +146,11 @@ class Engine:
                 try:
                     if not self.is_inherited:
                         self._fail(error)
-                    return
+                    break
                 except MemoryError:
                     time.sleep(SLEEP_MAX)
+            if isinstance(error, KeyboardInterrupt | SystemExit):
+                raise  # `threads.start` passes it on to the application.
 
     def _fail(self, error: BaseException) -> None:
         """Leaves the leases to expire, because their work may still be running. It can be called again if it fails."""

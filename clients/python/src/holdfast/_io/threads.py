@@ -16,9 +16,21 @@ def start(name: str, function: Callable[[], object]) -> None:
     """Runs a function in the background. It does not keep the process alive."""
     monkey = sys.modules.get("gevent.monkey")
     if monkey and monkey.is_module_patched("threading") and not _greenlet_would_run(monkey):
-        monkey.get_original("_thread", "start_new_thread")(function, ())
+        monkey.get_original("_thread", "start_new_thread")(_run, (function,))
     else:
-        threading.Thread(target=function, name=name, daemon=True).start()
+        threading.Thread(target=_run, args=(function,), name=name, daemon=True).start()
+
+
+def _run(function: Callable[[], object]) -> None:
+    """A signal handler raises its exception in whichever greenlet is running, but means to stop the main one."""
+    try:
+        function()
+    except (KeyboardInterrupt, SystemExit) as stop:
+        greenlet = sys.modules.get("greenlet")
+        if greenlet and (main := greenlet.getcurrent().parent) is not None:
+            while main.parent is not None:
+                main = main.parent
+            main.throw(stop)
 
 
 def for_background(module: str, name: str) -> Any:
