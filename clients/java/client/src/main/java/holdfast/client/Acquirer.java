@@ -152,11 +152,20 @@ final class Acquirer {
     private void observeLease(Lease lease, String pattern, long began) {
         long granted = System.nanoTime();
         tell(it -> it.onAcquired(pattern, since(began)));
-        Futures.always(lease.ended(), () -> tell(it -> it.onEnded(pattern, since(granted))));
+        Futures.always(lease.ended(), () -> tellOfEnd(it -> it.onEnded(pattern, since(granted))));
         Futures.always(
                 lease.stopSignal(),
-                () -> tell(it ->
+                () -> tellOfEnd(it ->
                         it.onLost(pattern, Futures.join(lease.stopSignal()).reason())));
+    }
+
+    /** This may run on the timer thread, which must not wait for a logger. */
+    private void tellOfEnd(Consumer<LockListener> event) {
+        try {
+            tell(event);
+        } catch (Throwable e) {
+            leases.warn("A LockListener failed", e);
+        }
     }
 
     private void tell(Consumer<LockListener> event) {

@@ -105,11 +105,15 @@ final class Leases {
 
     /** Logs on a worker thread, so that a blocked logger cannot delay renewals. */
     void warn(String message) {
+        warn(message, null);
+    }
+
+    void warn(String message, @Nullable Throwable cause) {
         // Losses and releases depend on this, and a lambda that is first linked in a full heap can stay broken.
         var task = new Runnable() {
             @Override
             public void run() {
-                Log.warn(message);
+                Log.warn(message, cause);
             }
         };
         finishBeforeClose(CompletableFuture.runAsync(task, scheduler()));
