@@ -39,7 +39,7 @@ public final class HttpTransport implements Transport {
             Consumer<HttpClient.Builder> customizer) {
         this.tls = tls;
         this.apiKey = apiKey;
-        this.pools = new Pools(tls == null ? null : tls.get(), customizer);
+        this.pools = new Pools(tls == null ? null : tls.get(), customizer, System::nanoTime);
         this.resolver = new Resolver(endpoints, pools::retire);
     }
 
@@ -88,6 +88,7 @@ public final class HttpTransport implements Transport {
             Pool pool = pools.retain(request.lane(), route, tls == null ? null : tls.get());
             try {
                 HttpResponse<String> response = pool.send(route.direct(message), handler);
+                pools.noteResponse();
                 return new Response(response.statusCode(), Json.parse(response.body()), choice.isGuess());
             } catch (ConnectException e) {
                 if (untried.isEmpty()) {

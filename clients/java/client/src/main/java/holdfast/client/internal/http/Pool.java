@@ -11,11 +11,13 @@ import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
+import java.util.function.LongSupplier;
 import org.jspecify.annotations.Nullable;
 
 /** One HTTP client. The JDK cannot drop a client's idle connections, so the whole client is replaced. */
 final class Pool {
-    private final long openedNanos = System.nanoTime();
+    private final LongSupplier nanoClock;
+    private final long openedNanos;
     private final InPlace executor = new InPlace();
     private final HttpClient client;
 
@@ -25,7 +27,9 @@ final class Pool {
     private volatile boolean hasResponded;
     private volatile OptionalLong firstRequestNanos = OptionalLong.empty();
 
-    Pool(Consumer<HttpClient.Builder> settings) {
+    Pool(Consumer<HttpClient.Builder> settings, LongSupplier nanoClock) {
+        this.nanoClock = nanoClock;
+        this.openedNanos = nanoClock.getAsLong();
         var builder = HttpClient.newBuilder()
                 .version(HttpClient.Version.HTTP_1_1)
                 .proxy(HttpClient.Builder.NO_PROXY)
@@ -42,7 +46,7 @@ final class Pool {
     HttpResponse<String> send(HttpRequest request, BodyHandler<String> handler)
             throws IOException, InterruptedException {
         if (firstRequestNanos.isEmpty()) {
-            firstRequestNanos = OptionalLong.of(System.nanoTime());
+            firstRequestNanos = OptionalLong.of(nanoClock.getAsLong());
         }
         HttpResponse<String> response = client.send(request, handler);
         hasResponded = true;
@@ -51,12 +55,12 @@ final class Pool {
 
     /**
      * Whether the pool may be why a try that began at this time has failed. It may have stale connections, or its
-     * selector thread may have died. A pool without any response gets time for slow handshakes first.
+     * selector thread may have died. A pool without any response first gets {@code silenceMs} for slow handshakes.
      */
-    boolean mayHaveFailedTryFrom(long nanoTime) {
-        long now = System.nanoTime();
+    boolean mayHaveFailedTryFrom(long nanoTime, long silenceMs) {
+        long now = nanoClock.getAsLong();
         long usedMs = TimeUnit.NANOSECONDS.toMillis(now - firstRequestNanos.orElse(now));
-        return (hasResponded || usedMs > Transport.RESPONSE_MAX_MS) && nanoTime - openedNanos >= 0;
+        return (hasResponded || usedMs > silenceMs) && nanoTime - openedNanos >= 0;
     }
 
     void retain() {

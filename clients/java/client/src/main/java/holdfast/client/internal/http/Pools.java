@@ -5,15 +5,21 @@ import java.net.http.HttpClient;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BiPredicate;
 import java.util.function.Consumer;
+import java.util.function.LongSupplier;
 import javax.net.ssl.SSLContext;
 import org.jspecify.annotations.Nullable;
 
 /** A client's connection pools. Renewals and releases have separate pools, so waiters cannot take their connections. */
 final class Pools {
+    private static final int SILENCE_DOUBLINGS_MAX = 4;
+
     private final Consumer<HttpClient.Builder> customizer;
+    private final LongSupplier nanoClock;
     private final Map<Key, Pool> pools = new HashMap<>();
+    private final Map<Key, Integer> openedSinceResponse = new ConcurrentHashMap<>();
     private final boolean hasProxy;
     private @Nullable SSLContext context;
     private boolean isClosed;
@@ -35,12 +41,15 @@ final class Pools {
         }
     }
 
-    Pools(@Nullable SSLContext context, Consumer<HttpClient.Builder> customizer) {
+    Pools(@Nullable SSLContext context, Consumer<HttpClient.Builder> customizer, LongSupplier nanoClock) {
         this.context = context;
+        this.nanoClock = nanoClock;
         this.customizer = customizer;
         this.hasProxy = !byName().proxy().equals(Optional.of(HttpClient.Builder.NO_PROXY));
         get(new Key(Lane.RENEWAL, Route.BY_NAME)); // The first renewal must not wait for this.
-        retire(Lane.RENEWAL, System.nanoTime()); // This only links the code, which a full heap could break for good.
+        retire(
+                Lane.RENEWAL,
+                nanoClock.getAsLong()); // This only links the code, which a full heap could break for good.
     }
 
     boolean hasProxy() {
@@ -63,7 +72,8 @@ final class Pools {
 
     /** Retires the lane's pools that may be why a try from that time has failed. */
     void retire(Lane lane, long nanoTime) {
-        retireIf((key, pool) -> key.equals(new Key(lane, key.route())) && pool.mayHaveFailedTryFrom(nanoTime));
+        retireIf((key, pool) ->
+                key.equals(new Key(lane, key.route())) && pool.mayHaveFailedTryFrom(nanoTime, silenceMs(key)));
     }
 
     /** Retires the pools of a route that is no longer used. Each has a thread. */
@@ -71,9 +81,19 @@ final class Pools {
         retireIf((key, pool) -> key.route().equals(route));
     }
 
+    void noteResponse() {
+        openedSinceResponse.clear();
+    }
+
     synchronized void close() {
         isClosed = true;
         retireAll();
+    }
+
+    /** Java 17 cannot end the thread of a pool that never connected, so each such pool gets twice the time. */
+    private long silenceMs(Key key) {
+        int replaced = openedSinceResponse.getOrDefault(key, 1) - 1;
+        return Transport.RESPONSE_MAX_MS << Math.min(replaced, SILENCE_DOUBLINGS_MAX);
     }
 
     private void retireAll() {
@@ -96,8 +116,9 @@ final class Pools {
     private Pool get(Key key) {
         Pool pool = pools.get(key);
         if (pool == null) {
-            pool = new Pool(builder -> configure(builder, key.route()));
+            pool = new Pool(builder -> configure(builder, key.route()), nanoClock);
             pools.put(key, pool);
+            openedSinceResponse.put(key, openedSinceResponse.getOrDefault(key, 0) + 1);
         }
         return pool;
     }
