@@ -8,6 +8,7 @@ import holdfast.client.Holdfast;
 import holdfast.client.InMemoryCluster;
 import holdfast.client.LockLostException;
 import holdfast.spring.aop.LockedConfiguration;
+import holdfast.testbed.Contexts;
 import holdfast.testbed.Nodes;
 import holdfast.testbed.ThreadLog;
 import java.sql.Connection;
@@ -243,6 +244,19 @@ class SlicesTest {
         assertThatThrownBy(() -> SpringApplication.run(Reports.class))
                 .rootCause()
                 .hasMessageContainingAll("Reports.write", "@Import(InMemoryCluster.class)");
+    }
+
+    @Test
+    void aMockedClientCanReturnAHoldWithoutAName() throws InterruptedException {
+        Holdfast client = Mockito.mock(Holdfast.class);
+        Hold hold = Mockito.mock(Hold.class);
+        Mockito.when(client.lock(Mockito.eq("ledger"), Mockito.any())).thenReturn(hold);
+        Runnable work = Mockito.mock(Runnable.class);
+        Contexts.runner()
+                .withBean(Holdfast.class, () -> client)
+                .withBean(Ledger.class)
+                .run(context -> context.getBean(Ledger.class).post(work));
+        Mockito.verify(work).run();
     }
 
     @Test

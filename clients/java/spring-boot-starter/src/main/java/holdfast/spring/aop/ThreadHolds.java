@@ -2,6 +2,7 @@ package holdfast.spring.aop;
 
 import holdfast.client.Holdfast;
 import java.lang.ref.WeakReference;
+import java.util.AbstractMap.SimpleImmutableEntry;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.LinkedHashMap;
@@ -36,9 +37,12 @@ final class ThreadHolds {
         return holds;
     }
 
-    /** The JDK's caches for the {@code equals} of a record would keep the application's classes too. */
+    /**
+     * The JDK's caches for the {@code equals} of a record would keep the application's classes too. {@code Map.entry}
+     * would reject a mocked hold, which has no name.
+     */
     static Object key(Holdfast client, String name) {
-        return Map.entry(client, name);
+        return new SimpleImmutableEntry<>(client, name);
     }
 
     /** Returns the holds of the methods on the stack. Only the thread itself uses them. */
