@@ -62,7 +62,8 @@ export class Client implements AsyncDisposable {
     checkKeys(options, OPTIONS);
     const warn = (message: string) => {
       try {
-        (options.logger ?? console).warn(`holdfast: ${message}`);
+        // An async logger fails by rejecting its promise.
+        Promise.resolve((options.logger ?? console).warn(`holdfast: ${message}`)).catch(() => {});
       } catch {
         // A logger that fails must not interrupt a renewal, a release or a shutdown.
       }

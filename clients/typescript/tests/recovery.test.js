@@ -48,6 +48,15 @@ test("a client", async (t) => {
     assert.deepEqual([warn.mock.callCount(), (await other.get(name)).holders], [2, []]);
   });
 
+  await t.test("outlives an async logger that rejects", async () => {
+    const script = startScript(
+      endpoints,
+      `const warn = async () => { console.log("warned"); throw new Error("the log is full"); };
+      await new Client({ timeoutMs: 30000, logger: { warn } }).withLock("${unique()}", () => (function* warnedOf() {})());`,
+    );
+    assert.deepEqual([await script.line(), await script.status], ["warned", 0]);
+  });
+
   await t.test("stops renewing a lease that it could not return", async (t) => {
     const before = process.listenerCount("beforeExit");
     const clock = () => {
