@@ -97,9 +97,10 @@ async def test_a_call_ends_even_if_the_engine_fails_while_it_reports_the_result(
 def test_holders_are_told_once_memory_is_available_again(locks, name, fail):
     held = locks.lock(name, ttl=HOUR).acquire()
     lost = held.lost
-    fail(Lease, "end")
+    errors = fail(Lease, "end")
     break_engine(locks)
     assert lost.wait(PATIENCE)
+    assert not errors
 
 
 def test_threads_that_call_after_a_failure_share_one_new_engine(locks, name, threads, monkeypatch):
@@ -187,9 +188,10 @@ def test_a_failed_deadline_watch_releases_a_run_in_a_session_without_completing_
 
 
 def test_lookups_that_run_out_of_memory_are_retried(endpoints, name, fail):
-    fail(socket, "getaddrinfo", MemoryError(), MemoryError())
+    errors = fail(socket, "getaddrinfo", MemoryError(), MemoryError())
     with holdfast.Client(endpoints.split(",")[0].replace("127.0.0.1", "localhost")) as locks:
         assert is_free(locks, name)
+    assert not errors
 
 
 def test_a_rotated_key_is_read_again_after_any_failure(tmp_path, fail):
@@ -215,9 +217,10 @@ def test_logging_continues_after_a_failure(failure, fail, caplog):
 
 def test_a_holder_is_told_of_a_loss_that_cannot_be_logged(locks, name, clock, fail):
     lost = (held := locks.lock(name, ttl=HOUR).acquire()).lost
-    fail(BackgroundLog, "warning")
+    errors = fail(BackgroundLog, "warning")
     clock.jump(HOUR)
     assert lost.wait(PATIENCE)
+    assert not errors
     assert held.loss_reason == "deadline"
 
 
@@ -240,7 +243,15 @@ def test_abandoned_generators_are_still_collected_after_a_thread_failed_to_start
     errors = fail(background, "start", RuntimeError("can't start new thread"))
     list(stream())
     assert not errors
-    assert not abandoned._claims_by_pid
+    gc.disable()  # Only the client's own collection may free the lock.
+    try:
+        cycle = [stream()]
+        cycle.append(cycle)
+        next(cycle[0])
+        del cycle
+        eventually(lambda: is_free(locks, name))
+    finally:
+        gc.enable()
 
 
 def test_closed_clients_leave_nothing_behind(python):
