@@ -16,9 +16,16 @@ use crate::runtime::env::Runtime;
 
 const STALLED_AFTER: Duration = Duration::from_secs(3);
 
-/// The applied index of a follower that is behind, and how long it has been behind at that index.
+/// Is empty unless this node is a follower that is behind.
 #[derive(Default)]
-pub(crate) struct ApplyStall(Mutex<Option<(u64, Duration)>>);
+pub(crate) struct ApplyStall(Mutex<Option<Behind>>);
+
+/// A follower's applied index, and how long it has been behind at that index.
+#[derive(Clone, Copy)]
+struct Behind {
+    index: u64,
+    time: Duration,
+}
 
 impl<R: Runtime> Housekeeper<R> {
     /// Must be called after each pause of the housekeeper.
@@ -26,9 +33,9 @@ impl<R: Runtime> Housekeeper<R> {
         let (applied, is_writing) = (self.applied_if_behind(), self.storage.log_disk_stats.is_busy());
         let mut stall = self.apply_stall.0.lock().expect("the mutex is not poisoned");
         match &mut *stall {
-            Some((index, _)) if Some(*index) == applied && is_writing => {}
-            Some((index, time)) if Some(*index) == applied => *time += self.housekeeping.every,
-            _ => *stall = applied.map(|index| (index, Duration::ZERO)),
+            Some(behind) if Some(behind.index) == applied && is_writing => {}
+            Some(behind) if Some(behind.index) == applied => behind.time += self.housekeeping.every,
+            _ => *stall = applied.map(|index| Behind { index, time: Duration::ZERO }),
         }
     }
 
@@ -37,7 +44,7 @@ impl<R: Runtime> Housekeeper<R> {
     /// A follower that waits for its own disk has no stall. It must stay ready, because a rolling restart under
     /// Kubernetes replaces unready pods without checking for blockers.
     pub(crate) fn describe_apply_stall(&self) -> Option<String> {
-        let (index, time) = (*self.apply_stall.0.lock().expect("the mutex is not poisoned"))?;
+        let Behind { index, time } = (*self.apply_stall.0.lock().expect("the mutex is not poisoned"))?;
         let is_stalled = time >= STALLED_AFTER
             && self.applied_if_behind() == Some(index)
             && !self.storage.log_disk_stats.is_busy();

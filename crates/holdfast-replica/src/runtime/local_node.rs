@@ -26,7 +26,7 @@ pub(crate) struct LocalNode {
     /// The lock table's memory budget, or `None` if it is turned off.
     pub(crate) table_bytes_max: Watched<Option<u64>>,
     pub(crate) leader_priority: i32,
-    /// Unix time in milliseconds. For display only.
+    /// Unix time in milliseconds. It dates events, seeds the fence counter and sets Redis `TIME`, but times no lease.
     pub(crate) wall_clock: fn() -> u64,
     /// The state machine has applied at least as much as before the restart.
     pub(crate) has_recovered: Watched<bool>,

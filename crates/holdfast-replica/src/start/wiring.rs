@@ -90,7 +90,7 @@ pub struct ReplicaParts {
     pub version: String,
     /// The lock name prefixes for metrics.
     pub metric_prefixes: Arc<MetricPrefixes>,
-    /// Unix time in milliseconds. For display only.
+    /// Unix time in milliseconds. It dates events, seeds the fence counter and sets Redis `TIME`, but times no lease.
     pub wall_clock: fn() -> u64,
     /// Log entries whose commands are discarded, because they make the state machine panic.
     pub skip_entries: Vec<PoisonEntry>,
