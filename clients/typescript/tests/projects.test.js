@@ -30,10 +30,14 @@ test("the packed package", async (t) => {
   await t.test("keeps its certificates through a proxy's agent", async () => {
     assert.equal(await call("node", ["proxy.mjs"]), `${new URL(endpoints[0]).host}\n`);
   });
-  await t.test("commits the manual's fenced write, unless its fence is stale", async (t) => {
+  await t.test("commits the manual's fenced write, unless it is stale or disconnected", async (t) => {
     const page = readFileSync(join(ROOT, "docs/clients/typescript.md"), "utf8");
     const [, example] = /^```js\n(import pg .*?)^```/ms.exec(page);
-    const source = `import { Client } from "holdfast-client"; const locks = new Client({ timeoutMs: 30000 }); ${example}`;
+    const source = `import { Client } from "holdfast-client";
+      import { writeWithTerminations } from "./terminations.mjs";
+      const client = new Client({ timeoutMs: 30000 });
+      const locks = { withLock: (...args) => writeWithTerminations(pool, () => client.withLock(...args)) };
+      ${example}`;
     const command = [process.execPath, "--input-type=module", "--eval", source];
     await run(join(ROOT, "clients/conformance/fenced_write.py"), command, { cwd: PROJECTS, env }).catch((error) => {
       if (error.code !== 77) throw error;
