@@ -14,6 +14,7 @@ mod layers;
 mod links;
 mod phrases;
 mod registries;
+mod release;
 mod shipped;
 mod sleeps_and_ports;
 mod stages;
