@@ -47,9 +47,8 @@ final class Pools {
         this.customizer = customizer;
         this.hasProxy = !byName().proxy().equals(Optional.of(HttpClient.Builder.NO_PROXY));
         get(new Key(Lane.RENEWAL, Route.BY_NAME)); // The first renewal must not wait for this.
-        retire(
-                Lane.RENEWAL,
-                nanoClock.getAsLong()); // This only links the code, which a full heap could break for good.
+        // This only links the code, which a full heap could break for good.
+        retire(Lane.RENEWAL, nanoClock.getAsLong());
     }
 
     boolean hasProxy() {
