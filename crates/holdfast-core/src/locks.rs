@@ -2,6 +2,7 @@
 
 pub(crate) mod boxed_extras;
 pub(crate) mod cooldown;
+pub(crate) mod dismissals;
 pub(crate) mod hold;
 pub(crate) mod holders;
 pub(crate) mod lock;

@@ -12,6 +12,7 @@ use crate::events::event::Event;
 use crate::events::history::EventHistory;
 use crate::keys::space::KeySpace;
 use crate::locks::cooldown::CooldownTimers;
+use crate::locks::dismissals::Dismissals;
 use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLockIndex;
@@ -48,6 +49,7 @@ pub struct LockTable {
     /// Attempts at many locks.
     pub(crate) many: MultiLockIndex,
     pub(crate) tombstones: Tombstones,
+    pub(crate) dismissals: Dismissals,
     pub(crate) sessions: Sessions,
     pub(crate) keys: KeySpace,
     pub(crate) callers: Callers,

@@ -251,6 +251,20 @@ fn tombstones_are_counted() {
 }
 
 #[test]
+fn dismissed_standbys_are_counted_in_short_and_long_queues() {
+    let once = HoldOptions::new(0, 0, None, Some(1)).unwrap();
+    for len in [2, 100] {
+        check(|table, number| {
+            apply(table, with_options(Acquire { lock: name(0), ..attempt(number) }, once));
+            if (number + 1).is_multiple_of(len) {
+                advance(table, 1);
+                apply(table, Op::ReleaseDone { lock: name(0), key: key(number + 1 - len) });
+            }
+        });
+    }
+}
+
+#[test]
 fn redis_keys_are_counted() {
     let changes: [(u8, fn() -> Change); 6] = [
         (0, || Change::Set("token".into(), Expiry::AfterMs(30_000))),

@@ -134,7 +134,7 @@ fn advice(code: ErrorCode) -> &'static str {
              delay_ms, min_hold_ms, max_hold_ms and once, or use a new token."
         }
         ErrorCode::NoSuchCandidate => "The current leader remains in place.",
-        ErrorCode::AlreadyDone => "There is nothing to do until then.",
+        ErrorCode::AlreadyDone => "Skip this run.",
         ErrorCode::Deadlock => {
             "Nothing was changed. Release any of these locks that you hold and acquire them again, in a single \
              request if possible."
@@ -177,10 +177,10 @@ fn describe(failure: &CallFailure) -> String {
     else {
         return failure.to_string();
     };
-    let (ago, next) = (format_ms(*done_ms_ago), format_ms(*next_in_ms));
-    format!(
-        "the job was already done {ago} ago by {owner:?} with fence {fence}; the next run is due in {next}"
-    )
+    let ago = format_ms(*done_ms_ago);
+    let due =
+        if *next_in_ms == 0 { "already due".into() } else { format!("due in {}", format_ms(*next_in_ms)) };
+    format!("the job was already done {ago} ago by {owner:?} with fence {fence}; the next run is {due}")
 }
 
 impl From<CallFailure> for ServiceError {

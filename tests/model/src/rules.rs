@@ -27,7 +27,7 @@ use holdfast_core::{
 };
 
 use crate::rules::keys::StoredKey;
-use crate::rules::options::{Delay, Done};
+use crate::rules::options::{Delay, Dismissal, Done};
 use crate::rules::sessions::Session;
 use crate::rules::transactions::Transactions;
 use crate::rules::unix_time::UnixTime;
@@ -109,6 +109,7 @@ pub struct Model {
     pub(crate) ends_of_many: Vec<(AttemptKey, Cause, Option<Fence>, u64)>,
     pub(crate) delays: Vec<Delay>,
     pub(crate) done: Vec<Done>,
+    dismissals: Vec<Dismissal>,
     pub(crate) keys: BTreeMap<Key, StoredKey>,
     pub(crate) transactions: Transactions,
     unix_time: UnixTime,

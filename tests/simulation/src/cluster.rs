@@ -294,6 +294,7 @@ impl World {
                     ClusterVersion::FOURTH,
                     ClusterVersion::FIFTH,
                     ClusterVersion::SIXTH,
+                    ClusterVersion::SEVENTH,
                 ];
                 let newest = released[(at / MS) as usize % released.len()];
                 VersionRange { newest, ..VersionRange::SUPPORTED }

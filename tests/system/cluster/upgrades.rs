@@ -20,7 +20,7 @@ use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
 use crate::security::tls::{Certs, https, shows};
 
-const LATEST_RELEASE: &str = "holdfast-9bdd048";
+const LATEST_RELEASE: &str = "holdfast-5b0fbac";
 /// The newest cluster version that it supports.
 const LATEST_RELEASE_VERSION: u64 = 7;
 
@@ -152,53 +152,35 @@ async fn a_rolling_upgrade_from_version_6_fails_no_call_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
-async fn a_rolling_upgrade_from_version_7_of_release_0_8_and_back_fails_no_call_under_load() {
-    rolling_upgrade_and_back("holdfast-ed79157").await;
+async fn a_rolling_upgrade_from_version_7_of_release_0_8_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-ed79157", 7).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
-async fn a_rolling_upgrade_from_version_7_of_release_0_9_and_back_fails_no_call_under_load() {
-    rolling_upgrade_and_back("holdfast-2d82e93").await;
+async fn a_rolling_upgrade_from_version_7_of_release_0_9_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-2d82e93", 7).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
-async fn a_rolling_upgrade_from_the_latest_release_and_back_fails_no_call_under_load() {
-    rolling_upgrade_and_back(LATEST_RELEASE).await;
+async fn a_rolling_upgrade_from_version_7_of_release_0_10_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-9bdd048", 7).await;
 }
 
-/// Both binaries support the same cluster version, so the downgrade needs no cap.
-async fn rolling_upgrade_and_back(release: &str) {
-    let (released, cluster) = (released_program(release), Setup::nodes(3).make());
-    cluster.nodes().iter().for_each(|node| node.start_with(&released));
-    cluster.ready().await;
-    let load = Load::start(&cluster).await;
-    for program in [holdfast(), released] {
-        for node in cluster.nodes() {
-            restart(node, &program).await;
-            load.compare_replicas(&cluster).await;
-            for id in cluster.ids() {
-                eventually(PATIENCE, &format!("node {id} reports a healthy cluster"), async || {
-                    (cluster.status(id).await?.0["health"]["status"] == "ok").then_some(())
-                })
-                .await;
-            }
-        }
-        assert_eq!(newest_version(&cluster, 1).await, LATEST_RELEASE_VERSION);
-        all_are_at(&cluster, LATEST_RELEASE_VERSION).await;
-    }
-    load.stop().await;
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_the_latest_release_fails_no_call_under_load() {
+    rolling_upgrade(LATEST_RELEASE, LATEST_RELEASE_VERSION).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_capped_cluster_is_fully_upgraded_and_downgraded_under_load() {
-    // This is the last release with an older cluster version.
-    let (released, cluster) = (released_program("holdfast-d9f1218"), Setup::nodes(3).make());
+    let (released, cluster) = (released_program(LATEST_RELEASE), Setup::nodes(3).make());
     cluster.nodes().iter().for_each(|node| node.start_with(&released));
     cluster.ready().await;
-    let (load, cap) = (Load::start(&cluster).await, 6);
+    let (load, cap) = (Load::start(&cluster).await, LATEST_RELEASE_VERSION);
     let restart_capped = async |program: &Path| {
         for node in cluster.nodes() {
             assert!(node.terminate().await.success());

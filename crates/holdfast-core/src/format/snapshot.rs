@@ -25,6 +25,7 @@ pub use self::reader::SnapshotReader;
 use crate::activity::recent::Activity;
 use crate::events::event::Event;
 use crate::keys::space::{Entries, KeyState};
+use crate::locks::dismissals::{DismissedAttempt, DismissingRun};
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLock;
 use crate::locks::presence::Nodes;
@@ -40,7 +41,7 @@ use crate::transactions::key::Key;
 use crate::transactions::upstream::{Original, Originals, UpstreamExtras, UpstreamState};
 use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
-use crate::values::ids::{AttemptKey, ClusterId, SessionId};
+use crate::values::ids::{AttemptKey, ClusterId, Fence, SessionId};
 use crate::values::prefixes::OwnedPrefixes;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
@@ -91,6 +92,10 @@ enum Record {
     UpstreamExtras(UpstreamExtras),
     /// From version 5 on.
     Original(Key, Original),
+    /// From version 8 on.
+    DismissedAttempt(AttemptKey, DismissedAttempt),
+    /// From version 8 on.
+    DismissingRun(Fence, DismissingRun),
 }
 
 impl Record {
@@ -156,6 +161,8 @@ struct Body {
     prefixes: OwnedPrefixes,
     upstream: Arc<UpstreamState>,
     originals: Originals,
+    dismissed_attempts: OrdMap<AttemptKey, DismissedAttempt>,
+    dismissing_runs: OrdMap<Fence, DismissingRun>,
     fence_advance_since_ms: Option<u64>,
 }
 
@@ -193,6 +200,8 @@ enum Position {
     HoldLimitsAfter(Option<CallerName>),
     KeysAfter(Option<Key>),
     OriginalsAfter(Option<Key>),
+    DismissedAttemptsAfter(Option<AttemptKey>),
+    DismissingRunsAfter(Option<Fence>),
     Trailer,
     End,
 }
@@ -262,36 +271,51 @@ impl SnapshotView {
             Position::KeysAfter(last) => write_after(piece, &body.keys, last, Record::of_key)
                 .map_or(Position::OriginalsAfter(None), |last| Position::KeysAfter(Some(last))),
             Position::OriginalsAfter(last) => write_after(piece, &body.originals, last, Record::Original)
-                .map_or(Position::Trailer, |last| Position::OriginalsAfter(Some(last))),
+                .map_or(Position::DismissedAttemptsAfter(None), |last| Position::OriginalsAfter(Some(last))),
+            Position::DismissedAttemptsAfter(last) => {
+                write_after(piece, &body.dismissed_attempts, last, Record::DismissedAttempt)
+                    .map_or(Position::DismissingRunsAfter(None), |last| {
+                        Position::DismissedAttemptsAfter(Some(last))
+                    })
+            }
+            Position::DismissingRunsAfter(last) => {
+                write_after(piece, &body.dismissing_runs, last, Record::DismissingRun)
+                    .map_or(Position::Trailer, |last| Position::DismissingRunsAfter(Some(last)))
+            }
             Position::Trailer => {
-                if body.key_state != KeyState::default() {
-                    write_record(piece, &Record::KeyState(body.key_state.clone()));
-                }
-                if let Some(slowdown) = body.key_state.epoch.and_then(|epoch| epoch.slowdown) {
-                    write_record(piece, &Record::Slowdown(slowdown));
-                }
-                if let Some(activity) = &body.activity {
-                    write_record(piece, &Record::Activity(activity.clone()));
-                }
-                if let Some(unix_ms) = body.fence_advance_since_ms {
-                    write_record(piece, &Record::FenceAdvanceSince(unix_ms));
-                }
-                if body.prefixes.revision > 0 {
-                    write_record(piece, &Record::Prefixes(body.prefixes.clone()));
-                }
-                if *body.upstream != UpstreamState::default() {
-                    write_record(piece, &Record::Upstream(body.upstream.clone()));
-                }
-                if body.upstream.extras != UpstreamExtras::default() {
-                    write_record(piece, &Record::UpstreamExtras(body.upstream.extras.clone()));
-                }
-                if let Some(access) = &body.access {
-                    write_record(piece, &Record::Access(access.clone()));
-                }
+                write_trailer(piece, body);
                 Position::End
             }
             Position::End => Position::End,
         }
+    }
+}
+
+/// Writes the records that occur at most once.
+fn write_trailer(piece: &mut Vec<u8>, body: &Body) {
+    if body.key_state != KeyState::default() {
+        write_record(piece, &Record::KeyState(body.key_state.clone()));
+    }
+    if let Some(slowdown) = body.key_state.epoch.and_then(|epoch| epoch.slowdown) {
+        write_record(piece, &Record::Slowdown(slowdown));
+    }
+    if let Some(activity) = &body.activity {
+        write_record(piece, &Record::Activity(activity.clone()));
+    }
+    if let Some(unix_ms) = body.fence_advance_since_ms {
+        write_record(piece, &Record::FenceAdvanceSince(unix_ms));
+    }
+    if body.prefixes.revision > 0 {
+        write_record(piece, &Record::Prefixes(body.prefixes.clone()));
+    }
+    if *body.upstream != UpstreamState::default() {
+        write_record(piece, &Record::Upstream(body.upstream.clone()));
+    }
+    if body.upstream.extras != UpstreamExtras::default() {
+        write_record(piece, &Record::UpstreamExtras(body.upstream.extras.clone()));
+    }
+    if let Some(access) = &body.access {
+        write_record(piece, &Record::Access(access.clone()));
     }
 }
 
@@ -360,6 +384,8 @@ impl LockTable {
             prefixes: self.cluster.prefixes.clone(),
             upstream: self.cluster.upstream.clone(),
             originals: self.cluster.originals.clone(),
+            dismissed_attempts: self.dismissals.attempts.map().clone(),
+            dismissing_runs: self.dismissals.runs.map().clone(),
         };
         SnapshotView { header, body, position: Position::Header }
     }

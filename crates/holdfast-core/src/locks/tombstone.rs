@@ -88,11 +88,6 @@ impl Tombstones {
         tombstone.successor = Some(Box::new(successor.clone()));
     }
 
-    /// Drops the tombstone of an attempt that starts again.
-    pub(crate) fn remove(&mut self, key: &AttemptKey) {
-        self.by_key.remove(key);
-    }
-
     /// Changes the cause in an attempt's tombstone to a release.
     pub(crate) fn set_released(&mut self, key: &AttemptKey) {
         if let Some(tombstone) = self.by_key.get_mut(key) {
@@ -119,6 +114,10 @@ impl<K: Copy + Ord, V: Clone + Timestamped> TombstoneMap<K, V> {
     pub(crate) fn insert(&mut self, key: K, ended: V) {
         self.order.push_back((ended.at(), key));
         self.by_key.insert(key, ended);
+    }
+
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        self.by_key.remove(key)
     }
 
     /// The tombstone, unless it has expired by `now`.

@@ -59,6 +59,7 @@ impl LockTable {
             let ticket = waiter.ticket;
             return self.repeat_queued(attempt, ticket);
         }
+        self.check_not_dismissed(&attempt.key, options.as_ref())?;
         let tombstone = self.tombstones.get(&attempt.key, self.now);
         if let Some(tombstone) = tombstone.filter(|tombstone| !self.allows_restart(tombstone)) {
             return Err(tombstone.rejection());

@@ -65,6 +65,7 @@ impl LockTable {
             self.grant_after_node_down();
         }
         self.tombstones.prune(self.now, |_, _| {});
+        self.dismissals.prune(self.now);
         self.sessions.prune(self.now);
     }
 

@@ -7,11 +7,13 @@ use crate::events::cause::Cause;
 use crate::locks::cooldown::{Cooldown, Done};
 use crate::locks::hold::Hold;
 use crate::locks::memory::{completed_run_bytes, lock_delay_bytes};
+use crate::locks::waiter::Waiter;
 use crate::table::LockTable;
-use crate::time::hold_options::HoldOptions;
+use crate::time::hold_options::{HoldOptions, is_once};
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Fence};
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 
 impl LockTable {
     /// Starts the delay that a hold requested, if the hold expired or was ended by force.
@@ -34,31 +36,65 @@ impl LockTable {
         }
     }
 
-    /// Records a completed run until its period ends. Waiters for the same run leave the queue.
-    pub(crate) fn start_period(&mut self, name: &LockName, key: &AttemptKey) {
+    /// Records a completed run until its period ends, and dismisses the waiters for the same run.
+    pub(crate) fn complete_run(&mut self, name: &LockName, key: &AttemptKey) {
         let hold =
             self.locks.get(name).and_then(|lock| lock.hold(key)).expect("the caller has seen the hold");
         let Some(period_ms) = hold.options().and_then(|options| options.period_ms()) else { return };
         let until = hold.granted_at.after(period_ms);
         let done = Done { owner: hold.owner.clone(), fence: hold.fence, at: self.now, until };
         let former = self.locks.get(name).and_then(|lock| lock.done());
-        if until <= self.now || former.is_some_and(|former| former.until > until) {
+        if former.is_some_and(|former| former.until > until) {
             return;
         }
-        if let Some(former) = former {
+        if until > self.now {
+            self.start_period(name, done.clone());
+        } else if self.cluster.version < ClusterVersion::DISMISSALS {
+            return;
+        }
+        self.dismiss_standbys(name, &done);
+    }
+
+    fn start_period(&mut self, name: &LockName, done: Done) {
+        if let Some(former) = self.locks.get(name).and_then(|lock| lock.done()) {
             self.indexes.cooldown.periods.remove(&(former.until, name.clone()));
             self.indexes.bytes.completed_runs -= completed_run_bytes(name, &former.owner);
         }
         self.indexes.bytes.completed_runs += completed_run_bytes(name, &done.owner);
-        let lock = self.lock_entry(name);
-        lock.change_cooldown(|cooldown| cooldown.done = Some(done));
-        let is_one = |options: &HoldOptions| options.period_ms().is_some();
-        let waiting = lock.waiters().filter(|waiter| waiter.options.as_deref().is_some_and(is_one));
-        let finished: Vec<_> = waiting.map(|waiter| waiter.ticket).collect();
-        self.indexes.cooldown.periods.insert((until, self.stored_name(name)));
-        for ticket in finished {
+        self.indexes.cooldown.periods.insert((done.until, self.stored_name(name)));
+        self.lock_entry(name).change_cooldown(|cooldown| cooldown.done = Some(done));
+    }
+
+    /// Ends the `once` waits that began before the end of the run's period. Later ones wait for the next run.
+    fn dismiss_standbys(&mut self, name: &LockName, done: &Done) {
+        let lock = self.locks.get(name).expect("the run still holds the lock");
+        let in_period = lock.waiters().take_while(|waiter| waiter.waiting.since < done.until);
+        let standbys = in_period.filter(|waiter| is_once(waiter.options.as_deref()));
+        let tickets: Vec<_> = standbys.map(|waiter| waiter.ticket).collect();
+        // A standby may have an unclaimed grant beside a shared run. It is dismissed only if that grant is taken back.
+        let is_standby = |hold: &&Hold| {
+            let unclaimed = hold.extras.unclaimed.as_ref();
+            is_once(hold.options().as_ref()) && unclaimed.is_some_and(|wait| wait.waiting.since < done.until)
+        };
+        let others = lock.holders.iter().filter(|hold| hold.fence != done.fence);
+        for key in others.filter(is_standby).map(|hold| hold.key).collect::<Vec<_>>() {
+            self.remember_dismissal(key, done);
+        }
+        for ticket in tickets {
             let waiter = self.lock_mut(name).and_then(|lock| lock.remove_waiter(ticket));
-            self.end_wait(name, waiter.expect("the waiter is queued"), Cause::AlreadyDone);
+            self.dismiss(name, waiter.expect("the waiter is queued"), done);
+        }
+    }
+
+    /// Ends the wait of a standby that was already removed from its queue.
+    pub(crate) fn dismiss(&mut self, name: &LockName, waiter: Waiter, done: &Done) {
+        self.remember_dismissal(waiter.key, done);
+        self.end_wait(name, waiter, Cause::AlreadyDone);
+    }
+
+    fn remember_dismissal(&mut self, key: AttemptKey, done: &Done) {
+        if self.cluster.version >= ClusterVersion::DISMISSALS {
+            self.dismissals.insert(key, done, self.now);
         }
     }
 
@@ -72,6 +108,7 @@ impl LockTable {
         self.indexes.bytes.completed_runs -= completed_run_bytes(name, &done.owner);
         self.indexes.cooldown.periods.remove(&(done.until, name.clone()));
         self.lock_entry(name).change_cooldown(|cooldown| cooldown.done = None);
+        self.dismissals.remove_run(fence);
         self.grant_next(name);
         CommandOutput::Done
     }
@@ -82,11 +119,30 @@ impl LockTable {
         name: &LockName,
         options: Option<&HoldOptions>,
     ) -> Result<(), Rejection> {
-        match self.already_done(name).filter(|_| options.is_some_and(|options| options.period_ms().is_some()))
-        {
-            Some(rejection) => Err(rejection),
+        self.already_done(name).filter(|_| is_once(options)).map_or(Ok(()), Err)
+    }
+
+    /// Rejects an attempt with a period that a run has recently dismissed.
+    pub(crate) fn check_not_dismissed(
+        &self,
+        key: &AttemptKey,
+        options: Option<&HoldOptions>,
+    ) -> Result<(), Rejection> {
+        match is_once(options).then(|| self.dismissals.get(key, self.now)).flatten() {
+            Some(done) => Err(done.rejection(self.now)),
             None => Ok(()),
         }
+    }
+
+    /// The run that has dismissed this attempt, or else the lock's completed run while its period lasts.
+    pub(crate) fn run_done_for(&self, name: &LockName, key: &AttemptKey) -> Option<&Done> {
+        self.dismissals.get(key, self.now).or_else(|| self.locks.get(name)?.done())
+    }
+
+    /// The rejection for a waiter that has left the queue with [`Cause::AlreadyDone`]. There is none if its run was cleared
+    /// since then or, below [`ClusterVersion::DISMISSALS`], if the run's period has ended.
+    pub fn dismissal(&self, name: &LockName, key: &AttemptKey) -> Option<Rejection> {
+        self.run_done_for(name, key).map(|done| done.rejection(self.now))
     }
 
     /// The rejection that describes the lock's completed run, while its period lasts.

@@ -42,7 +42,7 @@ impl LockTable {
         let (fence, is_first) = (hold.fence, !hold.is_releasing());
         let left_ms = hold.granted_at.after(hold.options()?.min_hold_ms()).since(self.now);
         if is_first && run == Run::Done {
-            self.start_period(name, key);
+            self.complete_run(name, key);
         }
         if left_ms == 0 {
             let hold = self.lock_mut(name).and_then(|lock| lock.holders.remove(|hold| hold.key == *key));

@@ -5,8 +5,10 @@ use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, Unclaimed};
 use crate::table::LockTable;
+use crate::time::hold_options::is_once;
 use crate::values::ids::{AttemptKey, Fence, Origin};
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 
 impl LockTable {
     /// Frees the lock for the attempt that holds it, or takes the attempt out of the queue.
@@ -125,14 +127,17 @@ impl LockTable {
         // In the meantime, the wait may have timed out, the limit may have been lowered, another client may
         // have completed the run, or the cluster may have stopped owning the name.
         let is_too_large = self.limit_of(lock).is_some_and(|limit| waiter.share.permits() > limit);
-        if waiter.waiting.until <= self.now {
+        let done = self.run_done_for(lock, key).filter(|_| is_once(waiter.options.as_deref())).cloned();
+        // A client that is told of a timeout queues again, and would repeat the job.
+        let is_dismissed = done.is_some() && self.cluster.version >= ClusterVersion::DISMISSALS;
+        if waiter.waiting.until <= self.now && !is_dismissed {
             self.end_wait(lock, waiter, Cause::WaitTimeout);
         } else if self.check_owned(lock).is_err() {
             self.end_wait(lock, waiter, Cause::WrongCluster);
         } else if is_too_large {
             self.end_wait(lock, waiter, Cause::LimitChanged);
-        } else if self.check_not_done(lock, waiter.options.as_deref()).is_err() {
-            self.end_wait(lock, waiter, Cause::AlreadyDone);
+        } else if let Some(done) = done {
+            self.dismiss(lock, waiter, &done);
         } else {
             self.enqueue(lock, waiter);
         }

@@ -10,6 +10,7 @@ use crate::locks::tombstone::Tombstone;
 use crate::locks::waiter::Waiter;
 use crate::sessions::session::ForcedHold;
 use crate::table::LockTable;
+use crate::time::hold_options::is_once;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Origin, Ticket};
 use crate::values::owner::Owner;
@@ -72,6 +73,10 @@ impl LockTable {
         if cause != Cause::Unclaimed {
             self.tombstones.insert(hold.key, tombstone.clone());
             self.drop_part(&mut hold, tombstone);
+            if is_once(hold.options().as_ref()) {
+                // Another run may have completed while this grant could still be taken back.
+                self.dismissals.attempts.remove(&hold.key);
+            }
         }
         let what = EventKind::Ended { fence: hold.fence, cause, held_ms };
         self.emit_of_hold(name, &hold, None, what);

@@ -107,6 +107,11 @@ impl HoldOptions {
     }
 }
 
+/// Whether an attempt with these options is a run that happens once per period.
+pub(crate) fn is_once(options: Option<&HoldOptions>) -> bool {
+    options.is_some_and(|options| options.period_ms.is_some())
+}
+
 type Spans = (u64, u64, Option<u64>, Option<u64>);
 
 impl TryFrom<Spans> for HoldOptions {

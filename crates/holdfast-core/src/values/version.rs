@@ -29,6 +29,8 @@ impl ClusterVersion {
     pub const SIXTH: Self = Self(6);
     /// Adds the command that clears a completed run, and lets a proclamation claim a multi-lock grant.
     pub const SEVENTH: Self = Self(7);
+    /// Lets a slow run dismiss its standbys, and leaves campaigns out of deadlock detection.
+    pub const EIGHTH: Self = Self(8);
 }
 
 /// The version that introduced each feature. Use these names to check whether a cluster has the feature.
@@ -82,6 +84,9 @@ impl ClusterVersion {
     pub const CLEAR_RUN: Self = Self::SEVENTH;
     /// A proclamation at any lock of a multi-lock grant claims the whole grant, as a renewal does.
     pub const PROCLAIM_CLAIMS_ALL_LOCKS: Self = Self::SEVENTH;
+
+    /// A run dismisses its standbys even if it completes after its period, and the table remembers their tokens.
+    pub const DISMISSALS: Self = Self::EIGHTH;
 }
 
 impl Default for ClusterVersion {
@@ -107,7 +112,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// The versions that this binary supports.
-    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::SEVENTH };
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::EIGHTH };
 
     /// Whether the range includes this version.
     pub fn contains(self, version: ClusterVersion) -> bool {

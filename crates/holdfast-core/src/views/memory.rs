@@ -30,7 +30,8 @@ impl LockTable {
             completed_runs,
             lock_delays,
             tombstones: TOMBSTONE_BYTES * self.tombstones.map().len() as u64
-                + SESSION_TOMBSTONE_BYTES * self.sessions.ended_map().len() as u64,
+                + SESSION_TOMBSTONE_BYTES * self.sessions.ended_map().len() as u64
+                + self.dismissals.memory(),
             redis_keys: self.keys.memory + ORIGINAL_BYTES * self.cluster.originals.len() as u64,
         }
     }
@@ -46,6 +47,11 @@ impl LockTable {
                 self.many.get(&attempt.key).is_none()
                     && attempt.items.iter().all(|item| self.is_new_attempt(&item.part.lock, &item.part.key))
             }
+            Op::AcquireWithOptions(attempt)
+                if self.check_not_dismissed(&attempt.acquire.key, Some(&attempt.options)).is_err() =>
+            {
+                false
+            }
             op => op.acquire().is_some_and(|attempt| self.is_new_attempt(&attempt.lock, &attempt.key)),
         };
         if is_new { Growth::NewState } else { Growth::None }
@@ -53,12 +59,24 @@ impl LockTable {
 
     /// When the oldest tombstone expires. The first entry after that time prunes it.
     pub fn first_tombstone_expiry(&self) -> Option<ClusterTime> {
-        self.tombstones.first_expiry().into_iter().chain(self.sessions.first_tombstone_expiry()).min()
+        let expiries = [
+            self.tombstones.first_expiry(),
+            self.sessions.first_tombstone_expiry(),
+            self.dismissals.attempts.first_expiry(),
+            self.dismissals.runs.first_expiry(),
+        ];
+        expiries.into_iter().flatten().min()
     }
 
     /// Whether the table has more tombstones than one entry prunes.
     pub fn has_many_tombstones(&self) -> bool {
-        self.tombstones.map().len().max(self.sessions.ended_map().len()) > PRUNED_PER_ENTRY
+        let lens = [
+            self.tombstones.map().len(),
+            self.sessions.ended_map().len(),
+            self.dismissals.attempts.map().len(),
+            self.dismissals.runs.map().len(),
+        ];
+        lens.into_iter().any(|len| len > PRUNED_PER_ENTRY)
     }
 
     fn is_new_attempt(&self, name: &LockName, key: &AttemptKey) -> bool {

@@ -37,6 +37,7 @@ mod sessions;
 mod sessions_combined;
 mod sharing;
 mod slots;
+mod slow_runs;
 mod snapshot;
 mod token_search;
 mod tokens;

@@ -11,6 +11,7 @@ use holdfast_core::{
 use crate::action::Action;
 use crate::event_log::EventLog;
 use crate::many_action::ManyAction;
+use crate::snapshot;
 
 /// How often a live node sends heartbeats for its waiters.
 const HEARTBEAT_EVERY_MS: u64 = 500;
@@ -61,6 +62,16 @@ impl Scenario {
 
     pub(crate) fn at_version_3() -> Self {
         Self { table: LockTable::default().at_version(ClusterVersion::THIRD), ..Self::default() }
+    }
+
+    pub(crate) fn at_version(version: ClusterVersion) -> Self {
+        Self { table: LockTable::default().at_version(version), ..Self::default() }
+    }
+
+    /// Replaces the table with one that is loaded from its snapshot.
+    pub(crate) fn reload(&mut self) {
+        assert_eq!(self.table.check_derived_state(), Ok(()));
+        self.table = snapshot::read(snapshot::pieces(&self.table).iter().map(Vec::as_slice)).unwrap();
     }
 
     /// Applies a client's command and returns its outcome.

@@ -118,6 +118,34 @@ async fn a_completed_once_run_is_reported_to_new_and_waiting_clients() {
 }
 
 #[tokio::test]
+async fn a_slow_run_is_reported_to_its_standby_and_to_that_standbys_retry() {
+    let service = Service::start().await;
+    // The standby joins before the run is granted, so it is within even the shortest period.
+    acquire(&service, 'a', json!({})).await.ok();
+    let request = |letter| json!({"token": token(letter), "owner": letter, "wait_ms": 60_000, "once": {"period_ms": 1}});
+    let mut calls = Vec::new();
+    for letter in ['b', 'c'] {
+        let (addr, body) = (service.addr().to_owned(), request(letter));
+        calls.push(tokio::spawn(async move { call(&addr, "POST", "/v1/locks/x/acquire", Some(body)).await }));
+        while lock(&service).await["queue_length"] != calls.len() {}
+    }
+    release(&service, 'a', json!({})).await.ok();
+    let fence = calls.remove(0).await.unwrap().ok()["fence"].clone();
+    while lock(&service).await["holders"][0]["held_ms"] == 0 {}
+    release(&service, 'b', json!({"done": true})).await.ok();
+    for told in [calls.remove(0).await.unwrap(), service.post("/v1/locks/x/acquire", request('c')).await] {
+        let problem = told.problem("already_done");
+        assert_eq!(
+            (&problem["owner"], &problem["fence"], &problem["next_in_ms"]),
+            (&json!("b"), &fence, &json!(0))
+        );
+        assert!(problem["detail"].as_str().unwrap().contains("the next run is already due"), "{problem}");
+    }
+    service.post("/v1/locks/x/acquire", request('d')).await.ok();
+    service.stop().await;
+}
+
+#[tokio::test]
 async fn invalid_hold_options_are_refused_with_their_limits() {
     let service = Service::start().await;
     for (more, parts) in [

@@ -18,6 +18,12 @@ impl Model {
         options: HoldOptions,
     ) -> Outcome {
         self.attempts.retain(|attempt| attempt.asked.key != new.key || attempt.is_known(self.now));
+        if let Some(run) = self.dismissed_by(&new.key)
+            && options.period_ms().is_some()
+            && self.find_live(&new.key).is_none()
+        {
+            return Err(run.rejection_for(self.now));
+        }
         let Some(at) = self.find(&new.key).filter(|_| !self.may_restart(&new.key)) else {
             return self.acquire_new(new, share, session, options);
         };

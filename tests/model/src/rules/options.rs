@@ -1,8 +1,10 @@
 //! Hold options in the model: delays, minimum and maximum holds, and completed runs.
 
-use holdfast_core::{Cause, CommandOutput, Fence, HoldOptions, LockName, Outcome, Owner, Rejection};
+use holdfast_core::{
+    AttemptKey, Cause, ClusterVersion, CommandOutput, Fence, HoldOptions, LockName, Outcome, Owner, Rejection,
+};
 
-use crate::rules::{Attempt, Model, State};
+use crate::rules::{Attempt, Model, State, TOMBSTONE_TTL_MS};
 
 /// A lock delay, during which the lock is not granted.
 pub(crate) struct Delay {
@@ -11,6 +13,7 @@ pub(crate) struct Delay {
 }
 
 /// A run that was completed.
+#[derive(Clone)]
 pub(crate) struct Done {
     lock: LockName,
     pub(crate) owner: Owner,
@@ -19,12 +22,19 @@ pub(crate) struct Done {
     pub(crate) until: u64,
 }
 
+/// A run's dismissal of a `once` attempt.
+pub(crate) struct Dismissal {
+    pub(crate) key: AttemptKey,
+    run: Done,
+    at: u64,
+}
+
 impl Done {
     pub(crate) fn rejection_for(&self, now: u64) -> Rejection {
         Rejection::AlreadyDone {
             owner: self.owner.clone(),
             fence: Fence(self.fence),
-            next_in_ms: self.until - now,
+            next_in_ms: self.until.saturating_sub(now),
             done_ms_ago: now - self.at,
         }
     }
@@ -84,7 +94,7 @@ impl Model {
         let State::Holds(hold) = self.attempts[at].state.clone() else { panic!("it holds") };
         let least = hold.granted_at + options.min_hold_ms();
         if let (true, false, Some(period)) = (done, hold.is_releasing, options.period_ms()) {
-            self.start_period(at, hold.granted_at + period);
+            self.complete_run(at, hold.granted_at + period);
         }
         let at = self.find_live(&asked.key).unwrap();
         if least <= self.now {
@@ -115,22 +125,47 @@ impl Model {
         }
     }
 
-    fn start_period(&mut self, at: usize, until: u64) {
+    fn complete_run(&mut self, at: usize, until: u64) {
         let Attempt { asked, .. } = self.attempts[at].clone();
         let State::Holds(hold) = &self.attempts[at].state else { panic!("it holds") };
-        let fence = hold.fence;
-        if until <= self.now || self.done_of(&asked.lock).is_some_and(|done| done.until > until) {
+        let run =
+            Done { lock: asked.lock.clone(), owner: asked.owner, fence: hold.fence, at: self.now, until };
+        let is_slow = until <= self.now;
+        if (is_slow && self.version < ClusterVersion::DISMISSALS)
+            || self.done_of(&run.lock).is_some_and(|done| done.until > until)
+        {
             return;
         }
-        self.done.retain(|done| done.lock != asked.lock);
-        let (lock, owner, at) = (asked.lock.clone(), asked.owner, self.now);
-        self.done.push(Done { lock, owner, fence, at, until });
-        let waiting = self.waiters(&asked.lock).filter(|(_, waiter)| waiter.options.period_ms().is_some());
-        let mut obsolete: Vec<_> = waiting.map(|(_, waiter)| (waiter.number, waiter.asked.key)).collect();
-        obsolete.sort_unstable();
-        for (_, key) in obsolete {
-            self.finish(self.find_live(&key).unwrap(), Cause::AlreadyDone);
+        if !is_slow {
+            self.done.retain(|done| done.lock != run.lock);
+            self.done.push(run.clone());
         }
+        let others =
+            self.attempts.iter().filter(|other| other.asked.lock == run.lock && other.asked.key != asked.key);
+        let standbys =
+            others.filter(|other| other.is_once() && other.waits_since().is_some_and(|since| since < until));
+        let mut standbys: Vec<_> = standbys.map(|standby| (standby.number, standby.asked.key)).collect();
+        standbys.sort_unstable();
+        for (_, key) in standbys {
+            self.remember_dismissal(key, run.clone());
+            // An unclaimed grant stays until it is taken back.
+            if let Some(at) = self.find_live(&key).filter(|at| !self.attempts[*at].holds()) {
+                self.finish(at, Cause::AlreadyDone);
+            }
+        }
+    }
+
+    pub(crate) fn remember_dismissal(&mut self, key: AttemptKey, run: Done) {
+        if self.version >= ClusterVersion::DISMISSALS {
+            self.dismissals.retain(|dismissal| dismissal.key != key);
+            self.dismissals.push(Dismissal { key, run, at: self.now });
+        }
+    }
+
+    /// The run that has recently dismissed this attempt.
+    pub(crate) fn dismissed_by(&self, key: &AttemptKey) -> Option<&Done> {
+        let dismissal = self.dismissals.iter().find(|dismissal| dismissal.key == *key)?;
+        (self.now < dismissal.at + TOMBSTONE_TTL_MS).then_some(&dismissal.run)
     }
 
     pub(crate) fn clear_run(&mut self, lock: &LockName, fence: Fence) -> CommandOutput {
@@ -138,13 +173,14 @@ impl Model {
             return CommandOutput::Left { count: 0 };
         }
         self.done.retain(|done| done.lock != *lock);
+        self.dismissals.retain(|dismissal| dismissal.run.fence != fence.0);
         CommandOutput::Done
     }
 
-    /// Whether the run of a requeued attempt was completed in the meantime.
-    pub(crate) fn is_run_done(&self, at: usize) -> bool {
-        let Attempt { asked, options, .. } = &self.attempts[at];
-        options.period_ms().is_some() && self.done_of(&asked.lock).is_some()
+    /// The run of a requeued attempt, if it was completed in the meantime.
+    pub(crate) fn run_done_for(&self, at: usize) -> Option<Done> {
+        let attempt = Some(&self.attempts[at]).filter(|attempt| attempt.is_once())?;
+        self.dismissed_by(&attempt.asked.key).or(self.done_of(&attempt.asked.lock)).cloned()
     }
 
     pub(crate) fn is_free_or_unused(&self, lock: &LockName, share: holdfast_core::Share) -> bool {
@@ -152,7 +188,7 @@ impl Model {
     }
 
     /// Rejects the renewal of a hold that was already released.
-    pub(crate) fn check_not_releasing(&self, key: &holdfast_core::AttemptKey) -> Outcome {
+    pub(crate) fn check_not_releasing(&self, key: &AttemptKey) -> Outcome {
         match self.find(key).is_some_and(|at| self.attempts[at].is_releasing()) {
             true => Err(Rejection::LeaseReleased),
             false => Ok(CommandOutput::Done),
@@ -161,6 +197,19 @@ impl Model {
 }
 
 impl Attempt {
+    pub(crate) fn is_once(&self) -> bool {
+        self.options.period_ms().is_some()
+    }
+
+    /// When the attempt joined the queue, if it is still there or may return to it.
+    fn waits_since(&self) -> Option<u64> {
+        match &self.state {
+            State::Waits { since, .. } => Some(*since),
+            State::Holds(hold) => hold.unclaimed_wait.map(|(since, _)| since),
+            State::Ended { .. } => None,
+        }
+    }
+
     pub(crate) fn is_releasing(&self) -> bool {
         matches!(&self.state, State::Holds(hold) if hold.is_releasing)
     }

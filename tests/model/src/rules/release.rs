@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use holdfast_core::{
-    AttemptKey, Cause, CommandOutput, Event, EventKind, Fence, LockName, Op, Origin, Outcome, Rejection,
+    AttemptKey, Cause, ClusterVersion, CommandOutput, Event, EventKind, Fence, LockName, Op, Origin, Outcome,
+    Rejection,
 };
 
 use super::{Model, State, TOMBSTONE_TTL_MS, rejection_for};
@@ -80,13 +81,15 @@ impl Model {
             .iter()
             .map(|part| &self.attempts[*part])
             .any(|part| self.limit(&part.asked.lock).is_some_and(|limit| part.share.permits() > limit));
-        if until <= self.now {
+        let is_dismissed = self.version >= ClusterVersion::DISMISSALS && self.run_done_for(at).is_some();
+        if until <= self.now && !is_dismissed {
             self.finish(at, Cause::WaitTimeout);
         } else if locks.iter().any(|lock| self.check_owned(lock).is_err()) {
             self.finish(at, Cause::WrongCluster);
         } else if wants_too_much {
             self.finish(at, Cause::LimitChanged);
-        } else if self.is_run_done(at) {
+        } else if let Some(run) = self.run_done_for(at) {
+            self.remember_dismissal(self.attempts[at].asked.key, run);
             self.finish(at, Cause::AlreadyDone);
         }
         self.grant_in_turn(locks);
@@ -186,6 +189,7 @@ impl Model {
         let fence = Some(Fence(hold.fence));
         let was_first = self.first_of(at) == at;
         let lock = self.finish_part(at, cause);
+        self.dismissals.retain(|dismissal| dismissal.key != ended.asked.key || !ended.is_once());
         let Some(many) = ended.many else { return lock };
         match self.attempts.iter().position(|other| other.many == Some(many) && other.holds()) {
             Some(rest) if cause == Cause::Forced => {

@@ -1,9 +1,9 @@
 //! Compares the lock table with the model in edge cases that random scripts rarely reach.
 
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, Batch, Caller, CallerName, ClusterTime,
-    ClusterVersion, EventKind, Fence, HoldOptions, Item, LockList, LockTable, Metadata, Op, Origin, Owner,
-    Quota, Share, Ttl, Wait,
+    Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, Batch, Caller, CallerName, Cause,
+    ClusterTime, ClusterVersion, EventKind, Fence, HoldOptions, Item, LockList, LockTable, Metadata, Op,
+    Origin, Owner, Permits, Quota, Share, Ttl, Wait,
 };
 
 use crate::rules::Model;
@@ -59,6 +59,29 @@ fn a_reader_passes_an_absent_writer_at_the_end_of_a_period_before_a_later_expiry
     apply(1_000, vec![Op::NodeHeartbeat { node: 1, boot: 1 }]);
     let events = apply(2_500, Vec::new());
     assert!(matches!(events[..], [EventKind::Acquired { .. }, EventKind::Ended { .. }]), "{events:?}");
+}
+
+#[test]
+fn from_version_8_a_grant_that_is_taken_back_after_a_slow_shared_run_is_dismissed() {
+    let (lock, options) = (lock_name(0), HoldOptions::new(0, 0, None, Some(100)).unwrap());
+    let run = |person| {
+        let share = Share::Permits(Permits::new(2, 1).unwrap());
+        Op::AcquireWithOptions(Box::new(AcquireWithOptions {
+            acquire: attempt(person, 1),
+            share,
+            session: None,
+            options,
+        }))
+    };
+    for (to, is_dismissed) in [(ClusterVersion::SEVENTH, false), (ClusterVersion::EIGHTH, true)] {
+        let mut apply = table_and_model();
+        apply(0, vec![Op::RaiseVersion { to }, run(1), run(2), run(3)]);
+        apply(200, vec![Op::Release { lock: lock.clone(), key: AttemptKey([2; 16]) }]);
+        apply(210, vec![Op::ReleaseDone { lock: lock.clone(), key: AttemptKey([1; 16]) }]);
+        let events = apply(220, vec![Op::Unclaim { lock: lock.clone(), fence: Fence(3) }]);
+        assert_eq!(events.contains(&EventKind::Left(Cause::AlreadyDone)), is_dismissed);
+        assert_eq!(apply(230, vec![run(3)]).is_empty(), is_dismissed);
+    }
 }
 
 #[test]

@@ -28,7 +28,7 @@ impl LockTable {
         compare("head_blocked", &self.queues_to_serve(), &rebuilt.queues_to_serve())?;
         compare_fields! { self, rebuilt;
             equal: now, cluster, counters, locks, activity;
-            nested: many, tombstones, sessions, keys, callers, history, indexes, entry;
+            nested: many, tombstones, dismissals, sessions, keys, callers, history, indexes, entry;
         }
     }
 

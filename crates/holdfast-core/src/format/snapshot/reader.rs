@@ -94,6 +94,8 @@ impl SnapshotReader {
             Record::Upstream(upstream) => body.upstream = upstream,
             Record::UpstreamExtras(extras) => Arc::make_mut(&mut body.upstream).extras = extras,
             Record::Original(key, original) => drop(body.originals.insert(key, original)),
+            Record::DismissedAttempt(key, attempt) => drop(body.dismissed_attempts.insert(key, attempt)),
+            Record::DismissingRun(fence, run) => drop(body.dismissing_runs.insert(fence, run)),
         }
         Ok(())
     }

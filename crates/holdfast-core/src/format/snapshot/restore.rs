@@ -5,10 +5,11 @@ use crate::activity::recent::Activity;
 use crate::callers::Callers;
 use crate::events::history::EventHistory;
 use crate::keys::space::KeySpace;
+use crate::locks::dismissals::Dismissals;
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLockIndex;
 use crate::locks::memory::{hold_bytes, session_bytes, waiter_bytes};
-use crate::locks::tombstone::Tombstones;
+use crate::locks::tombstone::{TombstoneMap, Tombstones};
 use crate::planted::if_planted;
 use crate::rules::planted_bugs::lose_lock_state;
 use crate::sessions::registry::Sessions;
@@ -47,6 +48,10 @@ pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<Lock
         locks: body.locks,
         many,
         tombstones: Tombstones::restore(body.tombstones),
+        dismissals: Dismissals::restore(
+            TombstoneMap::restore(body.dismissed_attempts),
+            TombstoneMap::restore(body.dismissing_runs),
+        ),
         sessions,
         keys,
         callers: Callers { hold_limits: body.hold_limits, ..Callers::default() },

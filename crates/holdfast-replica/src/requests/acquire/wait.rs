@@ -97,8 +97,8 @@ fn on_notice(notice: Notice) -> Step {
 fn outcome_of<R: Runtime>(cause: Cause, call: &AcquireCall<R>, table: &LockTable) -> WaitOutcome {
     let rejection = match cause {
         Cause::WaitTimeout => None,
-        // The completed run's period may be over by now. The attempt has left the queue anyway.
-        Cause::AlreadyDone => table.already_done(&call.lock),
+        // The table may have forgotten the run by now. The attempt has left the queue anyway.
+        Cause::AlreadyDone => table.dismissal(&call.lock, &call.key),
         Cause::LimitChanged => Some(Rejection::LimitConflict { limit: table.limit_of(&call.lock) }),
         Cause::QuotaFull => Some(table.quota_rejection(&call.key)),
         Cause::WrongCluster => Some(Rejection::WrongCluster { lock: call.lock.clone() }),

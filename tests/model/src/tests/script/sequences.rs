@@ -26,8 +26,9 @@ struct Choices {
 }
 
 pub(super) fn sequences() -> impl Strategy<Value = Vec<Step>> {
-    const KINDS: [fn(&Choices) -> Vec<Step>; 6] = [
+    const KINDS: [fn(&Choices) -> Vec<Step>; 7] = [
         Choices::cleared_run,
+        Choices::slow_run,
         Choices::revoked_session_hold,
         Choices::hand_over,
         Choices::deadlock,
@@ -53,6 +54,19 @@ impl Choices {
             Action::ClearRun { lock: self.lock, back: 0 },
             self.acquire(second, None),
         ])
+    }
+
+    /// The standby keeps waiting while the run outlasts its period, and then retries.
+    fn slow_run(&self) -> Vec<Step> {
+        let can_be_slow = |who: &Target| who.options(0).period_ms().is_some_and(|period| period < who.ttl());
+        let [holder] = self.targets(PLAIN, can_be_slow);
+        let is_standby = |who: &Target| who.person != holder.person && who.options(0).period_ms().is_some();
+        let [standby] = self.targets(PLAIN, is_standby);
+        let mut steps = in_quick_succession([self.acquire(holder, None), self.acquire(standby, None)]);
+        let completion = vec![Action::Release { who: holder, done: true }];
+        steps.push(Step { when: When::After(holder.options(0).period_ms().unwrap()), actions: completion });
+        steps.extend(in_quick_succession([self.acquire(standby, None), self.wait(standby, self.lock)]));
+        steps
     }
 
     fn revoked_session_hold(&self) -> Vec<Step> {
