@@ -47,6 +47,7 @@ pub use format::snapshot::{SnapshotError, SnapshotReader, SnapshotView};
 pub use locks::lock::QUEUE_LEN_MAX;
 pub use locks::presence::NODE_HEARTBEAT_MS;
 pub use locks::tombstone::TOMBSTONE_TTL_MS;
+pub use locks::waiter::WaitKind;
 pub use rules::apply::Applied;
 pub use rules::expiry::EXPIRIES_PER_ENTRY;
 pub use rules::prefixes::FENCES_ABOVE_MAX;

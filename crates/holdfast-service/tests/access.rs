@@ -4,7 +4,7 @@
 
 use holdfast_access::ApiKey;
 use holdfast_api::latest::{AcquireRequest, Acquisition, ErrorCode, Grant, Session, Validate};
-use holdfast_core::{Fence, Intervention, LockName, Owner, Reason, Run, Ttl};
+use holdfast_core::{Fence, Intervention, LockName, Owner, Reason, Run, Ttl, WaitKind};
 use holdfast_service::node::NodeOptions;
 use holdfast_service::{
     AcquireResult, AuditConfig, AuditLog, Authorization, Client, Consistency, Operation, Protocol,
@@ -61,7 +61,7 @@ impl Node {
 
     async fn acquire(&self, caller: &str, name: &str, body: Value) -> Result<Grant, ErrorCode> {
         let (context, lock) = (self.context(caller), lock(name));
-        let acquired = self.service.acquire(&context, &lock, request(body)).await;
+        let acquired = self.service.acquire(&context, &lock, WaitKind::Lock, request(body)).await;
         let AcquireResult::Granted(granted) = acquired.map_err(|error| error.code())? else {
             panic!("it is queued")
         };
@@ -132,7 +132,8 @@ async fn a_queued_acquire_ends_when_it_is_granted_or_loses_its_permission() {
     let (held, name) = (node.acquire("root", "a", json!({"ttl_ms": 600_000})).await.unwrap(), lock("a"));
     let (contexts, mut waits) = (["billing", "shop"].map(|caller| node.context(caller)), Vec::new());
     for context in &contexts {
-        let acquired = node.service.acquire(context, &name, request(json!({"wait_ms": 600_000}))).await;
+        let acquired =
+            node.service.acquire(context, &name, WaitKind::Lock, request(json!({"wait_ms": 600_000}))).await;
         let Ok(AcquireResult::Queued(wait)) = acquired else { panic!("it is not queued") };
         waits.push(wait);
     }

@@ -72,6 +72,8 @@ pub(crate) struct Attempt {
     /// The session whose lease it uses.
     pub(crate) session: Option<SessionId>,
     pub(crate) options: HoldOptions,
+    /// Whether any of its requests was a campaign.
+    pub(crate) is_campaign: bool,
     /// The requests through which its client may be connected. A waiter keeps all of them. A holder keeps the one that
     /// received the grant, or none if several may have.
     pub(crate) origins: Vec<Origin>,
@@ -147,11 +149,15 @@ impl Model {
 
     pub(crate) fn run(&mut self, op: &Op) -> Outcome {
         match op {
-            Op::Acquire(attempt) => self.acquire(attempt, Share::Exclusive, None, HoldOptions::default()),
-            Op::AcquireShare(attempt, share) => self.acquire(attempt, *share, None, HoldOptions::default()),
+            Op::Acquire(attempt) => {
+                self.acquire(attempt, Share::Exclusive, None, HoldOptions::default(), false)
+            }
+            Op::AcquireShare(attempt, share) => {
+                self.acquire(attempt, *share, None, HoldOptions::default(), false)
+            }
             Op::AcquireInSession(attempt, share, session) => {
                 self.check_session(session)?;
-                self.acquire(attempt, *share, Some(session.id), HoldOptions::default())
+                self.acquire(attempt, *share, Some(session.id), HoldOptions::default(), false)
             }
             Op::OpenSession { key, owner, ttl } => self.open_session(*key, owner, *ttl),
             Op::RenewSession(session) => self.renew_session(session),
@@ -197,9 +203,10 @@ impl Model {
                 self.set_prefixes(*replaces, prefixes, *fences_above)
             }
             Op::AsCaller { caller, op } => self.run_as(caller, op),
-            Op::AcquireWithOptions(new) => {
+            Op::AcquireWithOptions(new) | Op::Campaign(new) => {
                 new.session.map_or(Ok(()), |session| self.check_session(&session))?;
-                self.acquire(&new.acquire, new.share, new.session.map(|session| session.id), new.options)
+                let session = new.session.map(|session| session.id);
+                self.acquire(&new.acquire, new.share, session, new.options, matches!(op, Op::Campaign(_)))
             }
             Op::ReleaseDone { key, .. } => self.release(key, true),
             Op::ClearRun { lock, fence } => Ok(self.clear_run(lock, *fence)),

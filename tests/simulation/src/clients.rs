@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use holdfast_core::{
     AttemptKey, Caller, CallerName, HoldOptions, LockName, Metadata, Owner, Quota, Rejection, Run,
-    SessionKey, SessionRef, Share, Ttl, Wait,
+    SessionKey, SessionRef, Share, Ttl, Wait, WaitKind,
 };
 use holdfast_replica::requests::{Attempt, CallFailure, Replica, RequestError, WaitOutcome};
 use holdfast_replica::runtime::env::{AsyncRuntime, NodeId};
@@ -60,6 +60,7 @@ struct AttemptSpec {
     /// The session that keeps the hold, if any.
     session: Option<SessionRef>,
     options: HoldOptions,
+    kind: WaitKind,
     /// The candidate's value in an election.
     value: Option<u16>,
 }
@@ -85,6 +86,7 @@ impl AttemptSpec {
             share: Share::Exclusive,
             session: None,
             options: HoldOptions::default(),
+            kind: WaitKind::Lock,
             value: None,
         }
     }
@@ -132,6 +134,7 @@ impl AttemptSpec {
             session: self.session,
             share: self.share,
             options: self.options,
+            kind: self.kind,
             caller: self.caller(),
         }
     }
@@ -250,14 +253,14 @@ impl Client {
         let ttl_ms = if one_in(if is_patient { 2 } else { 15 }) { 5_000 } else { pick(&[400, 1_000, 2_500]) };
         let share = lock_kind.spec(self.limits.get(&lock).copied());
         let attempt = self.new_attempt();
-        let (labelled, value) = match lock_kind {
-            LockKind::Election => (OwnerLabel::Client, Some(self.attempts)),
+        let (labelled, value, kind) = match lock_kind {
+            LockKind::Election => (OwnerLabel::Client, Some(self.attempts), WaitKind::Campaign),
             LockKind::Alone | LockKind::ReadersAndWriters | LockKind::Permits { .. } => {
-                (OwnerLabel::Itself, None)
+                (OwnerLabel::Itself, None, WaitKind::Lock)
             }
         };
         let (session, options) = (None, HoldOptions::default());
-        AttemptSpec { lock, attempt, labelled, ttl_ms, wait_ms, share, session, options, value }
+        AttemptSpec { lock, attempt, labelled, ttl_ms, wait_ms, share, session, options, kind, value }
     }
 
     /// Runs `ask` on the request's node and delivers the response.

@@ -255,6 +255,7 @@ fn show_op(op: &Op) -> String {
         | Op::ClearRun { .. }
         | Op::Unreserve(_)
         | Op::AcquireWithOptions(_)
+        | Op::Campaign(_)
         | Op::ReleaseDone { .. }
         | Op::RaiseVersion { .. } => format!("{op:?}"),
     }

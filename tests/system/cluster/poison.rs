@@ -38,6 +38,7 @@ async fn hold(replica: &NodeReplica, lock: &LockName, key: AttemptKey) {
         session: None,
         share: Share::Exclusive,
         options: Default::default(),
+        kind: Default::default(),
         caller: None,
     };
     eventually(PATIENCE, "the replica serves", async || replica.acquire(hold.clone()).await.ok())

@@ -244,6 +244,8 @@ pub enum Op {
         /// The fence of the run, which keeps a retry from clearing a newer run.
         fence: Fence,
     },
+    /// Like [`Op::AcquireWithOptions`], for the leadership of an election. Deadlock detection ignores its wait.
+    Campaign(Box<AcquireWithOptions>),
 }
 
 /// The refusals that a node has answered from its own state since its last report.
@@ -375,6 +377,7 @@ impl Op {
             Self::ChangeUpstream(change) => change.transition.since(),
             Self::NoteReach(_) => ClusterVersion::MIGRATION_RECORDS,
             Self::ClearRun { .. } => ClusterVersion::CLEAR_RUN,
+            Self::Campaign(_) => ClusterVersion::CAMPAIGNS,
         }
     }
 
@@ -408,7 +411,7 @@ impl Op {
             Self::Acquire(acquire) | Self::AcquireShare(acquire, _) | Self::AcquireInSession(acquire, ..) => {
                 Some(acquire)
             }
-            Self::AcquireWithOptions(attempt) => Some(&attempt.acquire),
+            Self::AcquireWithOptions(attempt) | Self::Campaign(attempt) => Some(&attempt.acquire),
             _ => None,
         }
     }
@@ -419,7 +422,7 @@ impl Op {
             Self::Acquire(acquire) | Self::AcquireShare(acquire, _) | Self::AcquireInSession(acquire, ..) => {
                 Some(&mut acquire.owner)
             }
-            Self::AcquireWithOptions(attempt) => Some(&mut attempt.acquire.owner),
+            Self::AcquireWithOptions(attempt) | Self::Campaign(attempt) => Some(&mut attempt.acquire.owner),
             Self::AcquireMany(AcquireMany { owner, .. }) | Self::OpenSession { owner, .. } => Some(owner),
             Self::Transact(transaction) | Self::TransactWithQuota { transaction, .. } => {
                 Some(&mut transaction.author.owner)

@@ -41,7 +41,7 @@ use crate::transactions::key::Key;
 use crate::transactions::upstream::{Original, Originals, UpstreamExtras, UpstreamState};
 use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
-use crate::values::ids::{AttemptKey, ClusterId, Fence, SessionId};
+use crate::values::ids::{AttemptKey, ClusterId, Fence, SessionId, Ticket};
 use crate::values::prefixes::OwnedPrefixes;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
@@ -96,15 +96,21 @@ enum Record {
     DismissedAttempt(AttemptKey, DismissedAttempt),
     /// From version 8 on.
     DismissingRun(Fence, DismissingRun),
+    /// From version 8, replaces `Lock` and `LockWithSlots` if some of the lock's waits are campaigns. Lists their tickets.
+    LockWithCampaigns(LockName, Arc<Lock>, Vec<Slots>, Vec<Ticket>),
 }
 
 impl Record {
     fn of_lock(name: LockName, lock: Arc<Lock>) -> Self {
-        if lock.holders.iter().all(|hold| hold.extras.slots.is_empty()) {
+        let campaigns = lock.campaigns();
+        if campaigns.is_empty() && lock.holders.iter().all(|hold| hold.extras.slots.is_empty()) {
             return Self::Lock(name, lock);
         }
         let slots = lock.holders.iter().map(|hold| hold.extras.slots.clone()).collect();
-        Self::LockWithSlots(name, lock, slots)
+        if campaigns.is_empty() {
+            return Self::LockWithSlots(name, lock, slots);
+        }
+        Self::LockWithCampaigns(name, lock, slots, campaigns)
     }
 
     fn of_key(key: Key, entry: Arc<Entry>) -> Self {

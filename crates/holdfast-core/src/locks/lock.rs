@@ -9,7 +9,7 @@ use crate::locks::boxed_extras::{BoxedExtras, Extras};
 use crate::locks::cooldown::{Cooldown, Done};
 use crate::locks::hold::Hold;
 use crate::locks::holders::Holders;
-use crate::locks::waiter::Waiter;
+use crate::locks::waiter::{WaitKind, Waiter};
 use crate::time::units::ClusterTime;
 use crate::values::ids::{AttemptKey, Ticket};
 use crate::values::share::Share;
@@ -62,6 +62,26 @@ impl Lock {
     pub(crate) fn waiter_mut(&mut self, ticket: Ticket) -> Option<&mut Waiter> {
         let at = self.position_of(ticket)?;
         self.extras.get_mut()?.queue.as_mut()?.get_mut(at)
+    }
+
+    /// The tickets of the campaigns that are queued, or return to the queue if their grant is taken back.
+    pub(crate) fn campaigns(&self) -> Vec<Ticket> {
+        let unclaimed = self
+            .holders
+            .iter()
+            .filter_map(|hold| Some((hold.ticket, hold.extras.unclaimed.as_ref()?.waiting)));
+        let waits = unclaimed.chain(self.waiters().map(|waiter| (waiter.ticket, waiter.waiting)));
+        waits.filter(|(_, waiting)| waiting.kind == WaitKind::Campaign).map(|(ticket, _)| ticket).collect()
+    }
+
+    /// Restores one of the [campaigns](Self::campaigns). Returns `None` if the lock has no wait with this ticket.
+    pub(crate) fn restore_campaign(&mut self, ticket: Ticket) -> Option<()> {
+        let waiting = match self.position_of(ticket) {
+            Some(_) => &mut self.waiter_mut(ticket)?.waiting,
+            None => &mut self.holders.iter_mut().find(|hold| hold.ticket == ticket)?.unclaimed_mut()?.waiting,
+        };
+        waiting.kind = WaitKind::Campaign;
+        Some(())
     }
 
     pub(crate) fn queue_len(&self) -> usize {

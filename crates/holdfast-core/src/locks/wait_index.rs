@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::comparison::{Difference, compare_fields};
 use crate::locks::hold::Hold;
 use crate::locks::many::MultiLockIndex;
-use crate::locks::waiter::Waiter;
+use crate::locks::waiter::{WaitKind, Waiter};
 use crate::values::ids::{AttemptKey, SessionId, Ticket};
 use crate::values::owner::Owner;
 use crate::values::text::LockName;
@@ -30,8 +30,16 @@ impl Party {
         Self::of(&hold.owner, hold.lease.session())
     }
 
+    /// The party that a wait blocks. A campaign blocks none.
+    pub(crate) fn blocked_by(kind: WaitKind, owner: &Owner, session: Option<SessionId>) -> Option<Self> {
+        match kind {
+            WaitKind::Lock => Self::of(owner, session),
+            WaitKind::Campaign => None,
+        }
+    }
+
     fn of_waiter(waiter: &Waiter) -> Option<Self> {
-        Self::of(&waiter.owner, waiter.requested.session())
+        Self::blocked_by(waiter.waiting.kind, &waiter.owner, waiter.requested.session())
     }
 }
 
@@ -64,6 +72,14 @@ impl Waits {
             self.for_many.remove(&(lock.clone(), waiter.ticket));
         }
         self.by_key.remove(&waiter.key).is_some()
+    }
+
+    /// Turns an indexed waiter into a campaign.
+    pub(crate) fn mark_campaign(&mut self, waiter: &mut Waiter) {
+        if let Some(party) = Party::of_waiter(waiter) {
+            self.by_party.remove(&(party, waiter.ticket));
+        }
+        waiter.waiting.kind = WaitKind::Campaign;
     }
 
     /// The ticket that an attempt waits with.

@@ -25,9 +25,22 @@ pub(crate) struct Waiter {
     pub(crate) options: Option<Box<HoldOptions>>,
 }
 
-/// The start and the deadline of a wait.
+/// A wait, as it is kept while the attempt is queued or its grant is unclaimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Waiting {
     pub(crate) since: ClusterTime,
     pub(crate) until: ClusterTime,
+    /// Snapshots encode it separately from the lock.
+    #[serde(skip)]
+    pub(crate) kind: WaitKind,
+}
+
+/// What an attempt waits for, which decides whether deadlock detection considers the wait.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WaitKind {
+    /// A lock. The owner is assumed to keep its other locks until it gets this one.
+    #[default]
+    Lock,
+    /// The leadership of an election. A standby does not block its owner.
+    Campaign,
 }

@@ -5,6 +5,8 @@
 //! recently ended attempt is rejected based on its tombstone, so that a delayed duplicate cannot acquire the
 //! lock after a release.
 
+use triomphe::Arc;
+
 use crate::commands::op::Acquire;
 use crate::commands::outcome::{CommandOutput, Grant, Outcome, Rejection};
 use crate::events::cause::Cause;
@@ -13,7 +15,7 @@ use crate::locks::lock::{Lock, QUEUE_LEN_MAX};
 use crate::locks::origins::Origins;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::wait_index::Party;
-use crate::locks::waiter::{Waiter, Waiting};
+use crate::locks::waiter::{WaitKind, Waiter, Waiting};
 use crate::table::{Arrival, LockTable};
 use crate::time::hold_options::HoldOptions;
 use crate::time::lease::{Lease, LeaseRequest};
@@ -34,6 +36,7 @@ impl LockTable {
         share: Share,
         requested: LeaseRequest,
         options: Option<HoldOptions>,
+        kind: WaitKind,
     ) -> Outcome {
         let lock = self.locks.get(&attempt.lock);
         if let Some(hold) = lock.and_then(|lock| lock.hold(&attempt.key)) {
@@ -57,6 +60,9 @@ impl LockTable {
                 return Err(Rejection::TokenConflict);
             }
             let ticket = waiter.ticket;
+            if kind == WaitKind::Campaign {
+                self.mark_campaign(&attempt.lock, ticket);
+            }
             return self.repeat_queued(attempt, ticket);
         }
         self.check_not_dismissed(&attempt.key, options.as_ref())?;
@@ -73,7 +79,7 @@ impl LockTable {
         let outcome = if has_room && !self.is_blocked_by_key(&attempt.lock) {
             self.acquire_free(attempt, share, requested, options)
         } else {
-            self.acquire_busy(attempt, share, requested, options)
+            self.acquire_busy(attempt, share, requested, options, kind)
         };
         // The attempt has started again if it got a ticket.
         if is_restart && self.counters.ticket > last_ticket {
@@ -99,6 +105,12 @@ impl LockTable {
         let hold = self.locks.get(&attempt.lock).and_then(|lock| lock.hold(&attempt.key));
         let delivered_to = hold.is_some_and(is_same_call).then_some(attempt.origin);
         Ok(self.extend(&attempt.lock, &attempt.key, None, delivered_to))
+    }
+
+    /// Marks a waiter whose campaign may have begun as a plain acquire, below [`ClusterVersion::CAMPAIGNS`].
+    fn mark_campaign(&mut self, name: &LockName, ticket: Ticket) {
+        let waiter = self.locks.get_mut(name).and_then(|lock| Arc::make_mut(lock).waiter_mut(ticket));
+        self.indexes.waits.mark_campaign(waiter.expect("the caller has seen the waiter"));
     }
 
     /// Handles a waiter's retry: keeps its queue position, restarts its timeout and records the request.
@@ -153,6 +165,7 @@ impl LockTable {
         share: Share,
         requested: LeaseRequest,
         options: Option<HoldOptions>,
+        kind: WaitKind,
     ) -> Outcome {
         if attempt.wait.ms() == 0 {
             return Err(self.held(&attempt.lock));
@@ -161,14 +174,15 @@ impl LockTable {
             return Err(Rejection::QueueFull);
         }
         self.callers.check(&attempt.owner, QuotaKind::Waits, 1)?;
-        self.check_cycle(Party::of(&attempt.owner, requested.session()), &[(&attempt.lock, share)])?;
+        let party = Party::blocked_by(kind, &attempt.owner, requested.session());
+        self.check_cycle(party, &[(&attempt.lock, share)])?;
         let ticket = self.next_ticket();
         let waiter = Waiter {
             ticket,
             key: attempt.key,
             owner: attempt.owner.clone(),
             requested,
-            waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()) },
+            waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()), kind },
             share,
             origins: Origins::of(attempt.origin),
             metadata: attempt.metadata.clone(),

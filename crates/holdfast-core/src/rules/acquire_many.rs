@@ -10,7 +10,7 @@ use crate::locks::many::MultiLock;
 use crate::locks::origins::Origins;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::wait_index::Party;
-use crate::locks::waiter::{Waiter, Waiting};
+use crate::locks::waiter::{WaitKind, Waiter, Waiting};
 use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest};
 use crate::values::caller::QuotaKind;
@@ -116,7 +116,11 @@ impl LockTable {
                 key: item.part.key,
                 owner: attempt.owner.clone(),
                 requested: LeaseRequest::Ttl(attempt.ttl),
-                waiting: Waiting { since: self.now, until: self.now.after(attempt.wait.ms()) },
+                waiting: Waiting {
+                    since: self.now,
+                    until: self.now.after(attempt.wait.ms()),
+                    kind: WaitKind::Lock,
+                },
                 share: item.share,
                 origins: Origins::of(attempt.origin),
                 metadata: Metadata::default(),

@@ -5,6 +5,7 @@ use crate::commands::op::{Batch, Op, Run};
 use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::event::Event;
 use crate::keys::space::KeyChange;
+use crate::locks::waiter::WaitKind;
 use crate::rules::expiry::EXPIRIES_PER_ENTRY;
 use crate::table::LockTable;
 use crate::time::lease::LeaseRequest;
@@ -72,10 +73,10 @@ impl LockTable {
     pub(crate) fn run(&mut self, op: &Op) -> Outcome {
         match op {
             Op::Acquire(attempt) => {
-                self.acquire(attempt, Share::Exclusive, LeaseRequest::Ttl(attempt.ttl), None)
+                self.acquire(attempt, Share::Exclusive, LeaseRequest::Ttl(attempt.ttl), None, WaitKind::Lock)
             }
             Op::AcquireShare(attempt, share) => {
-                self.acquire(attempt, *share, LeaseRequest::Ttl(attempt.ttl), None)
+                self.acquire(attempt, *share, LeaseRequest::Ttl(attempt.ttl), None, WaitKind::Lock)
             }
             Op::AcquireInSession(attempt, share, session) => self.acquire_in(session, attempt, *share),
             Op::OpenSession { key, owner, ttl } => self.open_session(*key, owner, *ttl),
@@ -107,7 +108,8 @@ impl LockTable {
                 self.cluster.wall_clock.record(self.now, *unix_ms);
                 Ok(CommandOutput::Done)
             }
-            Op::AcquireWithOptions(attempt) => self.acquire_with_options(attempt),
+            Op::AcquireWithOptions(attempt) => self.acquire_with_options(attempt, WaitKind::Lock),
+            Op::Campaign(attempt) => self.acquire_with_options(attempt, WaitKind::Campaign),
             Op::ReleaseDone { lock, key } => self.release(lock, key, Run::Done),
             Op::AdvanceFences { .. } => Ok(CommandOutput::Done),
             Op::RaiseVersion { to } => {

@@ -2,7 +2,7 @@
 //!
 //! An attempt waits for the holders of its locks and for the waiters ahead of it, which may need other locks
 //! too. A party (a session or an owner) is assumed to keep its holds while any of its attempts waits. Absent
-//! waiters are ignored.
+//! waiters are ignored, and so are campaigns, because a standby does not block its party.
 //!
 //! A party's holds are not indexed, because that would cost memory for every held lock. The search follows
 //! each wait to the holders that block it, and then follows their waits. It is bounded, so it can miss a very

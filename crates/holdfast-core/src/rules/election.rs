@@ -1,9 +1,10 @@
 //! Leader elections for applications. These are unrelated to Raft's own elections.
 //!
 //! An election is an exclusive lock: the holder is the leader, the waiters are the candidates, and the hold's metadata is
-//! the leader's published value. Campaigning and resigning are an ordinary acquire and release. This module adds the two
-//! operations that a lock lacks. `proclaim` changes the value, but not the fence or the lease. `hand_over` passes the
-//! lock to a chosen candidate, regardless of its position in the queue, if it is eligible (see `candidate`).
+//! the leader's published value. Campaigning is an acquire that deadlock detection ignores, and resigning is a release.
+//! This module adds the two operations that a lock lacks. `proclaim` changes the value, but not the fence or the lease.
+//! `hand_over` passes the lock to a chosen candidate, regardless of its position in the queue, if it is eligible (see
+//! `candidate`).
 //!
 //! A hand-over ends the old hold and grants the new one, with a higher fence, in a single command. There are never two
 //! leaders, and no other waiter can get the lock in between. All checks must come before the first change, so that a

@@ -4,13 +4,14 @@ use crate::commands::op::{AcquireWithOptions, Run};
 use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
+use crate::locks::waiter::WaitKind;
 use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest};
 use crate::values::ids::{AttemptKey, Fence};
 use crate::values::text::LockName;
 
 impl LockTable {
-    pub(crate) fn acquire_with_options(&mut self, attempt: &AcquireWithOptions) -> Outcome {
+    pub(crate) fn acquire_with_options(&mut self, attempt: &AcquireWithOptions, kind: WaitKind) -> Outcome {
         let AcquireWithOptions { acquire, share, session, options } = attempt;
         let requested = match session {
             Some(session) => {
@@ -19,7 +20,7 @@ impl LockTable {
             }
             None => LeaseRequest::Ttl(acquire.ttl),
         };
-        self.acquire(acquire, *share, requested, Some(*options).filter(|options| !options.is_plain()))
+        self.acquire(acquire, *share, requested, Some(*options).filter(|options| !options.is_plain()), kind)
     }
 
     /// Rejects a hold that was released and only waits for its minimum to pass.

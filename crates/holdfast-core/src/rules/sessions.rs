@@ -11,6 +11,7 @@ use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
 use crate::locks::memory::session_bytes;
 use crate::locks::tombstone::TOMBSTONE_TTL_MS;
+use crate::locks::waiter::WaitKind;
 use crate::sessions::session::{EndedSession, Session};
 use crate::table::LockTable;
 use crate::time::lease::{LeaseRequest, LeaseSpan};
@@ -95,7 +96,7 @@ impl LockTable {
 
     pub(crate) fn acquire_in(&mut self, session: &SessionRef, attempt: &Acquire, share: Share) -> Outcome {
         self.check_session(session)?;
-        self.acquire(attempt, share, LeaseRequest::Session(session.id), None)
+        self.acquire(attempt, share, LeaseRequest::Session(session.id), None, WaitKind::Lock)
     }
 
     pub(crate) fn check_session(&self, session: &SessionRef) -> Result<(), Rejection> {

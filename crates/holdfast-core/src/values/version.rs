@@ -87,6 +87,8 @@ impl ClusterVersion {
 
     /// A run dismisses its standbys even if it completes after its period, and the table remembers their tokens.
     pub const DISMISSALS: Self = Self::EIGHTH;
+    /// A campaign has its own command, and deadlock detection ignores its wait.
+    pub const CAMPAIGNS: Self = Self::EIGHTH;
 }
 
 impl Default for ClusterVersion {

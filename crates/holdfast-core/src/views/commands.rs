@@ -75,7 +75,9 @@ impl LockTable {
             Op::AcquireInSession(.., session) | Op::RenewSession(session) | Op::EndSession(session) => {
                 Some(session.id)
             }
-            Op::AcquireWithOptions(attempt) => attempt.session.map(|session| session.id),
+            Op::AcquireWithOptions(attempt) | Op::Campaign(attempt) => {
+                attempt.session.map(|session| session.id)
+            }
             Op::OpenSession { key, .. } => self.sessions.id_of(key, self.now),
             Op::ForceEndSession { id, .. } => Some(*id),
             _ => None,

@@ -47,7 +47,7 @@ impl LockTable {
                 self.many.get(&attempt.key).is_none()
                     && attempt.items.iter().all(|item| self.is_new_attempt(&item.part.lock, &item.part.key))
             }
-            Op::AcquireWithOptions(attempt)
+            Op::AcquireWithOptions(attempt) | Op::Campaign(attempt)
                 if self.check_not_dismissed(&attempt.acquire.key, Some(&attempt.options)).is_err() =>
             {
                 false

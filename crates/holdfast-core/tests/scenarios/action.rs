@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_core::{
     Acquire, AcquireWithOptions, AttemptKey, Fence, HoldOptions, Intervention, Limit, LockName, Metadata,
     NodeId, Op, Origin, Owner, Permits, Reason, SessionId, SessionKey, SessionRef, Share, Ttl, Wait,
+    WaitKind,
 };
 
 /// A client, with its default node.
@@ -42,12 +43,17 @@ pub(crate) struct Action {
     session: Option<SessionRef>,
     /// Delay, minimum and maximum hold, period.
     options: (u64, u64, Option<u64>, Option<u64>),
+    kind: WaitKind,
     what: What,
 }
 
 pub(crate) fn acquire(who: Person, lock: &str) -> Action {
     let what = What::Acquire { ttl_ms: u64::from(Ttl::DEFAULT_MS), wait_ms: 0, metadata: None };
     Action::new(who, lock, what)
+}
+
+pub(crate) fn campaign(who: Person, election: &str) -> Action {
+    Action { kind: WaitKind::Campaign, ..acquire(who, election) }
 }
 
 pub(crate) fn renew(who: Person, lock: &str) -> Action {
@@ -84,6 +90,7 @@ impl Action {
             share: Share::Exclusive,
             session: None,
             options: Default::default(),
+            kind: WaitKind::Lock,
             what,
         }
     }
@@ -207,6 +214,9 @@ impl Action {
                 let (options, session, share) =
                     (HoldOptions::try_from(self.options).unwrap(), self.session, self.share);
                 match (session, share) {
+                    _ if self.kind == WaitKind::Campaign => {
+                        Op::Campaign(Box::new(AcquireWithOptions { acquire, share, session, options }))
+                    }
                     _ if !options.is_plain() => Op::AcquireWithOptions(Box::new(AcquireWithOptions {
                         acquire,
                         share,

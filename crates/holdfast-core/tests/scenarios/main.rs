@@ -5,6 +5,7 @@
 mod abandoned;
 mod action;
 mod callers;
+mod campaigns;
 mod completed_runs;
 mod deadlocks;
 mod elections;

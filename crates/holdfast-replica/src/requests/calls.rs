@@ -2,7 +2,7 @@
 
 use holdfast_core::{
     AttemptKey, Caller, Grant, HoldOptions, Item, LockList, LockName, Metadata, Owner, Rejection, SessionRef,
-    Share, Ttl, Wait,
+    Share, Ttl, Wait, WaitKind,
 };
 
 /// The result of an acquire.
@@ -46,6 +46,8 @@ pub struct Attempt {
     pub share: Share,
     /// Options besides the TTL.
     pub options: HoldOptions,
+    /// Whether the attempt is a campaign.
+    pub kind: WaitKind,
     /// The authenticated caller, if there is one.
     pub caller: Option<Caller>,
 }

@@ -7,7 +7,7 @@ use holdfast_api::latest::{
     CampaignRequest, Election, HandOverRequest, HandedOver, Leadership, ProclaimRequest, Released,
     RenewRequest, ResignRequest,
 };
-use holdfast_core::Run;
+use holdfast_core::{Run, WaitKind};
 use holdfast_service::UndeliveredGrant;
 
 use super::locks::admit_wait;
@@ -28,6 +28,7 @@ pub(super) async fn campaign(
     let acquire = Box::pin(app.service.acquire(
         &call.context,
         &election,
+        WaitKind::Campaign,
         admit_wait(&app, &call, request.map(|request| request.0)),
     ));
     let UndeliveredGrant { grant, delivery } = await_grant(&call, acquire).await?;

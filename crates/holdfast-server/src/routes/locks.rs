@@ -7,7 +7,7 @@ use holdfast_api::latest::{
     AcquireRequest, Acquisition, AttemptRequest, AttemptStatus, CheckRequest, FenceCheck, Grant, Lock,
     ReleaseRequest, Released, RenewRequest, Why,
 };
-use holdfast_core::Wait;
+use holdfast_core::{Wait, WaitKind};
 use holdfast_service::{ServiceError, ServiceResult, UndeliveredGrant};
 
 use super::params::{LongPoll, Read, Since};
@@ -27,6 +27,7 @@ pub(super) async fn acquire(
     let acquire = Box::pin(app.service.acquire(
         &call.context,
         &lock,
+        WaitKind::Lock,
         admit_wait(&app, &call, request.map(|request| request.0)),
     ));
     let UndeliveredGrant { grant, delivery } = await_grant(&call, acquire).await?;

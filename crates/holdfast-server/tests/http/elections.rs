@@ -94,6 +94,19 @@ async fn an_election_is_the_lock_of_that_name_and_its_value_the_metadata() {
 }
 
 #[tokio::test]
+async fn a_cycle_through_a_campaign_is_not_rejected_as_a_deadlock() {
+    let service = Service::start().await;
+    let brief_wait = json!({"owner": "a", "wait_ms": 1});
+    leads(&service, 'a', Value::Null).await;
+    service.post("/v1/elections/y/campaign", json!({"owner": "b"})).await.ok();
+    let _standby = waits(&service, 'b', 1).await;
+    for path in ["/v1/elections/y/campaign", "/v1/locks/y/acquire"] {
+        service.post(path, brief_wait.clone()).await.problem("wait_timeout");
+    }
+    service.stop().await;
+}
+
+#[tokio::test]
 async fn a_campaign_value_defaults_to_null() {
     let service = Service::start().await;
     assert_eq!(service.call("POST", &path("campaign"), None).await.ok()["value"], Value::Null);

@@ -3,7 +3,7 @@
 use futures_util::FutureExt;
 use holdfast_api::latest::{Acquisition, AttemptStatus, ErrorCode, Grant, Released, Token};
 use holdfast_core::command::{Release, Renew};
-use holdfast_core::{AttemptRef, LockName, Rejection, Run, Ttl};
+use holdfast_core::{AttemptRef, LockName, Rejection, Run, Ttl, WaitKind};
 use holdfast_replica::requests::{AcquireState, Attempt, CallFailure, Consistency, WaitOutcome};
 
 use super::responses;
@@ -22,9 +22,10 @@ impl Service {
         &'a self,
         context: &'a RequestContext,
         lock: &'a LockName,
+        kind: WaitKind,
         request: ServiceResult<Acquisition>,
     ) -> ServiceResult<AcquireResult<'a, Grant>> {
-        let work = || self.start_acquire(context, lock, attempt_key, request);
+        let work = || self.start_acquire(context, lock, attempt_key, kind, request);
         self.run_acquire(context, Operation::Acquire, Scope::Lock(lock), work).await
     }
 
@@ -33,13 +34,15 @@ impl Service {
         context: &'a RequestContext,
         lock: &'a LockName,
         key_of: KeyFn,
+        kind: WaitKind,
         request: ServiceResult<Acquisition>,
     ) -> ServiceResult<AcquireResult<'a, Grant>> {
         let counter = self.lock_metrics.begin_acquire(lock.as_str());
-        let (attempt, token) = match request.and_then(|request| attempt_of(context, lock, key_of, request)) {
-            Ok(valid) => valid,
-            Err(error) => return counted([counter], Err(error)),
-        };
+        let (attempt, token) =
+            match request.and_then(|request| attempt_of(context, lock, key_of, kind, request)) {
+                Ok(valid) => valid,
+                Err(error) => return counted([counter], Err(error)),
+            };
         let started = self.replica.start_acquire(attempt).await;
         let response = move |grant| responses::grant(lock, token, &grant);
         let timeout = move || {
@@ -140,6 +143,7 @@ fn attempt_of(
     context: &RequestContext,
     lock: &LockName,
     key_of: KeyFn,
+    kind: WaitKind,
     request: Acquisition,
 ) -> ServiceResult<(Attempt, Token)> {
     let Acquisition { wait, token, session, owner, ttl, metadata, share, options } = request;
@@ -148,7 +152,7 @@ fn attempt_of(
     let key = key_of(lock, &token);
     let lock = lock.clone();
     let caller = context.caller();
-    Ok((Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, caller }, token))
+    Ok((Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, kind, caller }, token))
 }
 
 fn counted<T>(

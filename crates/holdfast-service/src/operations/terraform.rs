@@ -8,7 +8,7 @@ use holdfast_api::latest::{Acquisition, ErrorCode, Grant, InvalidArgument, Relea
 use holdfast_core::command::{ForceRelease, Release};
 use holdfast_core::{
     Fence, HoldOptions, HolderView, Intervention, LockName, Metadata, Owner, Reason, Rejection, Share, Ttl,
-    Wait,
+    Wait, WaitKind,
 };
 use holdfast_replica::requests::{CallFailure, Consistency};
 use serde_json::{Map, Value, json};
@@ -59,7 +59,10 @@ impl Service {
                 share: Share::Exclusive,
                 options: HoldOptions::default(),
             };
-            match self.start_acquire(context, lock, key_functions(context)[0], Ok(request)).await {
+            match self
+                .start_acquire(context, lock, key_functions(context)[0], WaitKind::Lock, Ok(request))
+                .await
+            {
                 Ok(AcquireResult::Granted(granted)) => Ok(StateLock::Granted(granted)),
                 Ok(AcquireResult::Queued(wait)) => wait.await.map(StateLock::Granted),
                 Err(error) if error.code() == ErrorCode::Held => {

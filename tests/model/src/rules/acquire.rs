@@ -16,6 +16,7 @@ impl Model {
         share: Share,
         session: Option<SessionId>,
         options: HoldOptions,
+        is_campaign: bool,
     ) -> Outcome {
         self.attempts.retain(|attempt| attempt.asked.key != new.key || attempt.is_known(self.now));
         if let Some(run) = self.dismissed_by(&new.key)
@@ -25,7 +26,7 @@ impl Model {
             return Err(run.rejection_for(self.now));
         }
         let Some(at) = self.find(&new.key).filter(|_| !self.may_restart(&new.key)) else {
-            return self.acquire_new(new, share, session, options);
+            return self.acquire_new(new, share, session, options, is_campaign);
         };
         if self.attempts[at].is_releasing() {
             return Err(Rejection::LeaseReleased);
@@ -59,6 +60,7 @@ impl Model {
             if known.origins.len() > ORIGINS_MAX {
                 known.origins.remove(0);
             }
+            known.is_campaign |= is_campaign;
             *until = self.now + new.wait.ms();
             self.node_heartbeat(new.origin.node, new.origin.boot);
             self.grant_next(&new.lock);
@@ -72,6 +74,7 @@ impl Model {
         share: Share,
         session: Option<SessionId>,
         options: HoldOptions,
+        is_campaign: bool,
     ) -> Outcome {
         self.check_owned(&new.lock)?;
         if let Some(done) = self.done_of(&new.lock).filter(|_| options.period_ms().is_some()) {
@@ -90,7 +93,10 @@ impl Model {
             return Err(self.held(&new.lock));
         }
         self.check_quota(&new.owner, if is_free { QuotaKind::Holds } else { QuotaKind::Waits }, 1)?;
-        if !is_free && self.closes_a_cycle(&Party::of(&new.owner, session), &[(&new.lock, share)]) {
+        if !is_free
+            && !is_campaign
+            && self.closes_a_cycle(&Party::of(&new.owner, session), &[(&new.lock, share)])
+        {
             return Err(Rejection::Deadlock { cycle: Vec::new() });
         }
         self.attempts.retain(|attempt| attempt.asked.key != new.key);
@@ -98,7 +104,17 @@ impl Model {
         let state = State::Waits { since: self.now, until: self.now + new.wait.ms() };
         let origins = vec![new.origin];
         let (number, asked) = (self.numbers, new.clone());
-        self.attempts.push(Attempt { number, asked, share, many: None, session, options, origins, state });
+        self.attempts.push(Attempt {
+            number,
+            asked,
+            share,
+            many: None,
+            session,
+            options,
+            is_campaign,
+            origins,
+            state,
+        });
         let at = self.attempts.len() - 1;
         if is_free {
             self.grant(at, false, None);

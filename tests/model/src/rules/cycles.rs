@@ -50,7 +50,7 @@ impl Model {
             let of_holders = (0..self.attempts.len()).filter(|at| {
                 let attempt = &self.attempts[*at];
                 let is_one_of_them = holders.contains(&attempt.party()) && attempt.party() != *asks;
-                attempt.waits() && self.is_present(attempt) && is_one_of_them
+                attempt.blocks_party() && self.is_present(attempt) && is_one_of_them
             });
             let next = of_holders.chain(ahead).flat_map(|at| self.parts_of(at));
             for at in next.collect::<Vec<_>>() {
@@ -74,7 +74,8 @@ impl Model {
     fn blockers(&self, asks: &Party, request: &LockRequest<'_>, ahead: &[usize]) -> Vec<Party> {
         let stays = |party: &Party| {
             let is_known = *party != Party::Nobody;
-            is_known && (party == asks || self.attempts.iter().any(|a| a.waits() && a.party() == *party))
+            is_known
+                && (party == asks || self.attempts.iter().any(|a| a.blocks_party() && a.party() == *party))
         };
         let holders = self.holders(request.lock);
         let staying: Vec<_> =
@@ -98,7 +99,7 @@ impl Attempt {
         Party::of(&self.asked.owner, self.session)
     }
 
-    fn waits(&self) -> bool {
-        matches!(self.state, State::Waits { .. })
+    fn blocks_party(&self) -> bool {
+        matches!(self.state, State::Waits { .. }) && !self.is_campaign
     }
 }

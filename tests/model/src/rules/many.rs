@@ -100,6 +100,7 @@ impl Model {
                 many: Some(new.key),
                 session: None,
                 options: holdfast_core::HoldOptions::default(),
+                is_campaign: false,
                 origins,
                 state: State::Waits { since: self.now, until: self.now + new.wait.ms() },
             });

@@ -183,6 +183,8 @@ pub(crate) enum Action {
     },
     /// Runs an action as a caller. At cluster version 1 the caller is omitted, as on a real node.
     AsCaller(Caller, Box<Action>),
+    /// Sends an acquire with options as a campaign, once the cluster version allows that. Other actions are unchanged.
+    AsCampaign(Box<Action>),
 }
 
 /// Identifies a multi-lock attempt: an ordered subset of the locks, and a person, who reuses their single-lock token.
@@ -441,6 +443,12 @@ impl Action {
             Self::AsCaller(caller, action) => {
                 Op::AsCaller { caller: caller.clone(), op: Box::new(action.op(model)) }
             }
+            Self::AsCampaign(action) => match action.op(model) {
+                Op::AcquireWithOptions(attempt) if model.version >= ClusterVersion::CAMPAIGNS => {
+                    Op::Campaign(attempt)
+                }
+                op => op,
+            },
             Self::SetEpoch { .. } | Self::Migrate { .. } if model.version.0 < 4 => {
                 Op::RaiseVersion { to: ClusterVersion::FOURTH }
             }

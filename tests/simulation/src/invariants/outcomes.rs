@@ -146,6 +146,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::AcquireShare(..)
         | Op::AcquireInSession(..)
         | Op::AcquireWithOptions(_)
+        | Op::Campaign(_)
         | Op::AcquireMany(_) => {
             all(wanted(op).map(|wanted| wanted.key).collect(), Kind::Acquire)
         }

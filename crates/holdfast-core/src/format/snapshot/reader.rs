@@ -73,6 +73,12 @@ impl SnapshotReader {
             Record::Header(_) => return Err(SnapshotError::Malformed),
             Record::Lock(name, lock) => self.take_lock(name, lock, Vec::new())?,
             Record::LockWithSlots(name, lock, slots) => self.take_lock(name, lock, slots)?,
+            Record::LockWithCampaigns(name, mut lock, slots, campaigns) => {
+                for ticket in campaigns {
+                    Arc::make_mut(&mut lock).restore_campaign(ticket).ok_or(SnapshotError::Malformed)?;
+                }
+                self.take_lock(name, lock, slots)?;
+            }
             Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
             Record::MultiLock(key, many) => self.take_multi_lock(key, many),
             Record::Session(id, session) => drop(body.sessions.insert(id, session)),

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use holdfast_core::{
-    Acquire, AcquireMany, AcquireWithOptions, AttemptRef, CommandOutput, Grant, ManyGrant, Op, Share,
+    Acquire, AcquireMany, AcquireWithOptions, AttemptRef, ClusterVersion, CommandOutput, Grant, ManyGrant,
+    Op, Share, WaitKind,
 };
 
 use super::delivery::{AcquireCall, Delivery, Undelivered as _};
@@ -61,8 +62,11 @@ fn command_of<R: Runtime>(attempt: Attempt, call: &AcquireCall<R>) -> Op {
         metadata: attempt.metadata,
         origin: call.origin,
     };
-    let Attempt { share, session, options, .. } = attempt;
+    let Attempt { share, session, options, kind, .. } = attempt;
     let op = match (session, share) {
+        _ if kind == WaitKind::Campaign && call.inner.effects.version.get() >= ClusterVersion::CAMPAIGNS => {
+            Op::Campaign(Box::new(AcquireWithOptions { acquire, share, session, options }))
+        }
         _ if !options.is_plain() => {
             Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options }))
         }

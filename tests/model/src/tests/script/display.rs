@@ -121,6 +121,7 @@ impl fmt::Display for Action {
             Self::Retry(_) | Self::Transact(_) | Self::Unreserve { .. } | Self::ForceEndSession { .. } => {
                 write!(f, "{self:?}")
             }
+            Self::AsCampaign(action) => write!(f, "{action} as a campaign"),
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
             Self::Migrate { choice, import } => {
                 write!(f, "make transition {choice} of a move, with {import:?}")

@@ -26,12 +26,13 @@ struct Choices {
 }
 
 pub(super) fn sequences() -> impl Strategy<Value = Vec<Step>> {
-    const KINDS: [fn(&Choices) -> Vec<Step>; 7] = [
+    const KINDS: [fn(&Choices) -> Vec<Step>; 8] = [
         Choices::cleared_run,
         Choices::slow_run,
         Choices::revoked_session_hold,
         Choices::hand_over,
         Choices::deadlock,
+        Choices::cycle_through_campaign,
         Choices::unclaimed_grant,
         Choices::retry_after_node_failure,
     ];
@@ -99,6 +100,14 @@ impl Choices {
             self.acquire(Target { lock: PLAIN, ..first }, None),
             self.wait(second, 1),
         ])
+    }
+
+    /// As in [`Self::deadlock`], but the first or the second wait is a campaign.
+    fn cycle_through_campaign(&self) -> Vec<Step> {
+        let mut steps = self.deadlock();
+        let actions = &mut steps[2 + self.lock % 2].actions;
+        *actions = actions.drain(..).map(|action| Action::AsCampaign(Box::new(action))).collect();
+        steps
     }
 
     fn unclaimed_grant(&self) -> Vec<Step> {

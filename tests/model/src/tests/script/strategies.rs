@@ -106,7 +106,9 @@ fn callers() -> impl Strategy<Value = Caller> {
 }
 
 fn steps() -> impl Strategy<Value = Step> {
-    let actions = (actions(), proptest::option::of(callers())).prop_map(|(action, caller)| match caller {
+    let actions =
+        prop_oneof![4 => actions(), 1 => actions().prop_map(|action| Action::AsCampaign(Box::new(action)))];
+    let actions = (actions, proptest::option::of(callers())).prop_map(|(action, caller)| match caller {
         Some(caller) => Action::AsCaller(caller, Box::new(action)),
         None => action,
     });
@@ -131,7 +133,7 @@ fn versions() -> impl Strategy<Value = ClusterVersion> {
 }
 
 pub(crate) fn scripts() -> impl Strategy<Value = Script> {
-    let parts = prop_oneof![12 => steps().prop_map(|step| vec![step]), 1 => interleaved_sequences()];
+    let parts = prop_oneof![9 => steps().prop_map(|step| vec![step]), 1 => interleaved_sequences()];
     let steps = prop::collection::vec(parts, 1..32).prop_map(|parts| parts.concat());
     (versions(), steps, 0..40_usize).prop_map(|(version, steps, snapshot_after)| Script {
         version,
