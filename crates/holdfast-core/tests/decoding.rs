@@ -124,6 +124,12 @@ fn one_of_each() -> Vec<Op> {
         }
         _ => unreachable!("an attempt is an acquire"),
     };
+    let exclusive = |name: &str, number| match with_options(name, number, None) {
+        Op::AcquireWithOptions(attempt) => {
+            Box::new(AcquireWithOptions { share: Share::Exclusive, ..*attempt })
+        }
+        _ => unreachable!("the attempt has options"),
+    };
     vec![
         open(session),
         open(ended),
@@ -151,7 +157,11 @@ fn one_of_each() -> Vec<Op> {
         Op::ReleaseDone { lock: LockName::new("run").unwrap(), key: AttemptKey([51; 16]) },
         with_options("run", 52, Some(session)),
         with_options("db", 53, None),
-        Op::RaiseVersion { to: ClusterVersion::FIRST },
+        Op::RaiseVersion { to: ClusterVersion::EIGHTH },
+        Op::Campaign(exclusive("job", 61)),
+        Op::Campaign(exclusive("job", 62)),
+        Op::ReleaseDone { lock: LockName::new("job").unwrap(), key: AttemptKey([61; 16]) },
+        Op::Campaign(exclusive("db", 63)),
     ]
 }
 

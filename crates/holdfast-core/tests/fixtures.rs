@@ -13,8 +13,8 @@ use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, AttemptState, Batch,
     BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, CommandOutput, EncodedOp,
     Fence, HoldOptions, Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner,
-    Ownership, Permits, Prefix, Prefixes, Quota, Reason, RefusalReport, SessionId, SessionKey, SessionRef,
-    Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
+    Ownership, Permits, Prefix, Prefixes, Quota, Reason, RefusalReport, Rejection, SessionId, SessionKey,
+    SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -570,5 +570,52 @@ fn a_cleared_run_matches_its_fixtures_and_stays_cleared() {
     for table in [replayed, reader.finish().unwrap()] {
         assert_eq!(snapshot_of(&table), snapshot);
         assert_eq!(table.already_done(&LockName::new("once").unwrap()), None);
+    }
+}
+
+/// Covers version 8: a slow run dismisses a standby, one campaign has an unclaimed grant, and another is queued.
+fn history_8() -> [Batch; 2] {
+    let attempt = |lock: &str, n: u8, period_ms| {
+        let acquire = Acquire {
+            lock: LockName::new(lock).unwrap(),
+            key: AttemptKey([n; 16]),
+            owner: Owner::new(&format!("host-{n}")).unwrap(),
+            ttl: Ttl::default(),
+            wait: Wait::from_ms(9_000).unwrap(),
+            metadata: Metadata::NONE,
+            origin: Origin { node: 1, boot: 1, call: n.into() },
+        };
+        let options = HoldOptions::new(0, 0, None, period_ms).unwrap();
+        Box::new(AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options })
+    };
+    let run = |n| Op::AcquireWithOptions(attempt("job", n, Some(100)));
+    let campaign = |n| Op::Campaign(attempt("led", n, None));
+    let raise = Op::RaiseVersion { to: ClusterVersion::EIGHTH };
+    let complete = Op::ReleaseDone { lock: LockName::new("job").unwrap(), key: AttemptKey([1; 16]) };
+    let resign = Op::Release { lock: LockName::new("led").unwrap(), key: AttemptKey([3; 16]) };
+    [
+        Batch {
+            now: ClusterTime(10),
+            ops: vec![raise, run(1), run(2), campaign(3), campaign(4), campaign(5)],
+        },
+        Batch { now: ClusterTime(500), ops: vec![complete, resign, run(2)] },
+    ]
+}
+
+#[test]
+fn dismissals_and_campaigns_match_their_fixtures_and_keep_their_meaning() {
+    let log = include_bytes!("fixtures/format-8.log");
+    let snapshot = include_bytes!("fixtures/format-8.snapshot");
+    let mut replayed = LockTable::default();
+    let outcomes = history_8().map(|batch| replayed.apply(&batch).outcomes);
+    assert_eq!(written(&history_8()), log);
+    assert_eq!(read(log), history_8());
+    assert_eq!(postcard::to_stdvec(&outcomes).unwrap(), include_bytes!("fixtures/format-8.outcomes"));
+    let mut reader = SnapshotReader::default();
+    reader.push(snapshot).unwrap();
+    for table in [replayed, reader.finish().unwrap()] {
+        assert_eq!(snapshot_of(&table), snapshot);
+        let dismissal = table.dismissal(&LockName::new("job").unwrap(), &AttemptKey([2; 16]));
+        assert!(matches!(dismissal, Some(Rejection::AlreadyDone { fence: Fence(1), next_in_ms: 0, .. })));
     }
 }

@@ -210,6 +210,70 @@ async fn a_capped_cluster_is_fully_upgraded_and_downgraded_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_waiting_campaign_and_a_slow_run_get_the_new_rules_after_an_upgrade() {
+    let cluster = Setup::nodes(3).make();
+    cluster.nodes().iter().for_each(|node| node.start_with(&released_program(LATEST_RELEASE)));
+    cluster.ready().await;
+    let attempt = |name: &str, owner: &str| Attempt::at(name).owner(owner).ttl_ms(600_000).wait_ms(600_000);
+    let send = |id, path: &'static str, attempt: &Attempt| {
+        let (client, body) = (cluster.client(id).clone(), attempt.body());
+        tokio::spawn(async move { client.post(path, &body, PATIENCE * 10).await })
+    };
+    let has_waiters = async |name, count: u64| {
+        let queue_length =
+            async || Some(cluster.client(1).lock(name).await.ok()?.body["queue_length"].clone());
+        eventually(PATIENCE, "the waiters are queued", async || {
+            (queue_length().await? == count).then_some(())
+        })
+        .await;
+    };
+    let (job, [election_a, election_b]) =
+        ("/v1/locks/job/acquire", ["/v1/elections/a/campaign", "/v1/elections/b/campaign"]);
+    let second_standby =
+        async || send(1, election_a, &attempt("a", "two").wait_ms(1)).await.unwrap().unwrap();
+
+    send(3, election_a, &attempt("a", "one")).await.unwrap().unwrap().ok();
+    send(3, election_b, &attempt("b", "two")).await.unwrap().unwrap().ok();
+    let candidate = attempt("b", "one");
+    let campaigning = send(3, election_b, &candidate);
+    // The standby joins before the run is granted, so it is within even the shortest period.
+    let [blocker, run, standby] = ["blocker", "run", "standby"].map(|owner| attempt("job", owner).once_ms(1));
+    send(3, job, &blocker).await.unwrap().unwrap().ok();
+    let starting = send(3, job, &run);
+    has_waiters("job", 1).await;
+    let standing_by = send(3, job, &standby);
+    has_waiters("job", 2).await;
+    cluster.client(3).release(&blocker).await.unwrap().ok();
+    let fence = starting.await.unwrap().unwrap().ok().fence();
+
+    for id in [1, 2] {
+        restart(cluster.node(id), &holdfast()).await;
+    }
+    has_waiters("b", 1).await;
+    assert_eq!(second_standby().await.code(), "deadlock");
+
+    restart(cluster.node(3), &holdfast()).await;
+    all_are_at(&cluster, newest_version(&cluster, 1).await).await;
+    for interrupted in [campaigning, standing_by] {
+        drop(interrupted.await.unwrap());
+    }
+    // The waiters are absent until they resend.
+    has_waiters("b", 0).await;
+    let (_campaigning, standing_by) = (send(2, election_b, &candidate), send(2, job, &standby));
+    has_waiters("b", 1).await;
+    assert_eq!(second_standby().await.code(), "wait_timeout");
+
+    let done = json!({"token": run.token, "done": true});
+    cluster.client(1).post("/v1/locks/job/release", &done, PATIENCE).await.unwrap().ok();
+    for told in [standing_by, send(3, job, &standby)] {
+        let told = told.await.unwrap().unwrap();
+        assert_eq!((told.code(), told.body["fence"].as_u64()), ("already_done", Some(fence)));
+    }
+    cluster.equal_digests(&cluster.ids()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_follower_stays_ready_under_a_leader_that_does_not_know_its_probe() {
     let cluster = Setup::nodes(3).make();
     cluster.nodes().iter().for_each(|node| node.start_with(&released_program("holdfast-d42ca9a")));
