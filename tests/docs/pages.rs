@@ -12,6 +12,7 @@ const DATA_DIR: &str = "/var/lib/holdfast";
 fn the_examples_for_a_development_cluster_print_what_the_pages_show() {
     for page in [
         "guide/locks",
+        "guide/scheduled-jobs",
         "guide/events",
         "guide/elections",
         "reference/cli",
@@ -76,7 +77,7 @@ async fn the_scheduled_job_of_the_page_runs_once() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
     terminal.replace("./nightly", "echo ran");
-    let line = block_of("docs/reference/cli.md", "sh", "--once");
+    let line = block_of("docs/guide/scheduled-jobs.md", "sh", "./nightly");
     terminal.run(&format!("{line}\n{line}"), "ran\n").unwrap();
 }
 
