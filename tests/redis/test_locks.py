@@ -1,18 +1,15 @@
 """What every library's lock must do, with its clients at different nodes."""
 
-import json
 import threading
-import urllib.error
-import urllib.request
 import uuid
 from contextlib import suppress
-from urllib.parse import quote
 
 import pytest
 import redis
 
 from libraries import REAL
 from locks import LONG_S, Settings
+from native import http
 from replays import REPLAYED
 from servers import PATIENCE_S, eventually
 
@@ -92,17 +89,6 @@ def test_contending_clients_all_get_their_turns_and_never_overlap(client, nodes,
     for worker in [threads.submit(work, client(index), node) for index, node in enumerate(nodes)]:
         worker.result(PATIENCE_S)
     assert nodes[0].ask("GET", f"{name}:count") == "9"
-
-
-def http(url, lock, action="", **body):
-    path = f"{url}/v1/locks/{quote(lock, safe='')}{action}"
-    request = urllib.request.Request(path, json.dumps(body).encode() if body else None)
-    request.add_header("content-type", "application/json")
-    try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
-            return response.status, json.load(response)
-    except urllib.error.HTTPError as refusal:
-        return refusal.code, json.load(refusal)
 
 
 @pytest.mark.holdfast_only

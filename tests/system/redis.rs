@@ -10,6 +10,7 @@ mod fences;
 mod isolation;
 mod keys_and_native_locks;
 mod limits;
+mod native_wakeups;
 mod oracle;
 mod permissions;
 mod pubsub;

@@ -4,6 +4,7 @@
 //! release signal, and `registries` covers Spring's shared subscription. This state is not replicated. Members query
 //! each other for it.
 
+mod native_use;
 mod pollers;
 mod registries;
 mod signals;
@@ -22,6 +23,7 @@ use holdfast_replica::start::NodeReplica;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+pub(crate) use self::native_use::NativeUse;
 use self::pollers::Pollers;
 pub(crate) use self::pollers::{Blocker, RefusedAcquire};
 use self::registries::Registries;

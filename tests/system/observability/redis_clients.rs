@@ -40,7 +40,7 @@ async fn a_blocked_client_at_another_node_counts_as_waiting_and_wakes_on_a_force
             "subscribed",
             "[message, redisson_lock__channel:{c}, 0]",
         ),
-        ("{d}:e", "SUBSCRIBE redisson_rwlock:{d}:e", "subscribed", "[message, redisson_rwlock:{d}:e, 0]"),
+        ("{d}:e", "SUBSCRIBE redisson_rwlock:{d}:e", "subscribed", "[message, redisson_rwlock:{d}:e, 1]"),
     ] {
         let take = format!("SETNX {lock} t");
         assert_eq!(cluster.node(2).redis().await.pipeline(&["CLIENT SETNAME dead", &take]).await, "[OK, 1]");

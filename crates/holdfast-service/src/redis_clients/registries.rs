@@ -2,7 +2,7 @@
 //!
 //! The subscription does not show who is waiting, but the pattern of lock attempts does. Spring tries twice in quick
 //! succession before it sleeps. A call that does not wait tries once or three times, and a call that times out tries
-//! one last time. Consecutive calls can look like one, so the count is an estimate. A force-release therefore wakes
+//! one last time. Consecutive calls can look like one, so the count is an estimate. A signal therefore goes to
 //! every registry that found the lock held.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,8 @@ use holdfast_core::{Fence, LockName, Owner, RedisWaiter, WaitMethod};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{RefusedAcquire, ms_since, selected};
+use super::native_use::{NativeUse, Wanted};
+use super::{Blocker, RefusedAcquire, ms_since, selected};
 
 /// Lock attempts within this interval of each other belong to one burst.
 const BURST_GAP: Duration = Duration::from_millis(50);
@@ -89,9 +90,15 @@ struct Attempt {
     has_slept: bool,
     /// The fencing token of the blocking hold, once known.
     hold: Option<Fence>,
+    /// The lock has been in native use, whose end publishes nothing. The attempt then lasts until the lock is free.
+    is_native: bool,
 }
 
 impl Attempt {
+    fn release_message(&self) -> Option<ReleaseMessage> {
+        Some(self.registry.upgrade()?.release_message(&self.key))
+    }
+
     fn is_asleep(&self) -> bool {
         self.acquires_in_burst == 2 || (self.has_slept && self.acquires_in_burst == 3)
     }
@@ -140,8 +147,10 @@ impl Registries {
         let Some((registry, follows_subscription)) = table.registry_of(owner, &acquire.key) else {
             return false;
         };
+        let is_native = acquire.blocker == Blocker::NativeLock;
         if let Some(attempt) = table.attempts.get_mut(name).and_then(|attempts| attempts.get_mut(&token)) {
             attempt.count_acquire(connection, follows_subscription);
+            attempt.is_native |= is_native;
             return attempt.is_asleep();
         }
         if table.len >= ATTEMPTS_MAX {
@@ -156,6 +165,7 @@ impl Registries {
             acquires_in_burst: if follows_subscription { 2 } else { 1 },
             has_slept: false,
             hold: None,
+            is_native,
         };
         table.attempts.entry(name.clone()).or_default().insert(token, attempt);
         table.len += 1;
@@ -175,29 +185,45 @@ impl Registries {
     pub(crate) fn release_messages(&self, forced: &BTreeSet<LockName>) -> BTreeSet<ReleaseMessage> {
         let table = self.0.lock();
         let attempts = forced.iter().filter_map(|name| table.attempts.get(name)).flat_map(BTreeMap::values);
-        attempts
-            .filter_map(|attempt| Some(attempt.registry.upgrade()?.release_message(&attempt.key)))
-            .collect()
+        attempts.filter_map(Attempt::release_message).collect()
     }
 
-    /// The locks whose holds [`Self::review`] needs to know.
-    pub(crate) fn locks_to_review(&self) -> Vec<LockName> {
-        self.0.lock().attempts.keys().cloned().collect()
+    /// The locks whose holds [`Self::review`] needs to know. It also needs their native use, so they are added to `wanted`.
+    pub(crate) fn locks_to_review(&self, wanted: &mut Wanted) -> Vec<LockName> {
+        let attempts = &self.0.lock().attempts;
+        for attempt in attempts.values().flat_map(BTreeMap::values) {
+            wanted.entry(attempt.key.clone()).or_default();
+        }
+        attempts.keys().cloned().collect()
     }
 
-    /// Forgets the attempts whose subscription or hold is over.
-    pub(crate) fn review(&self, holds: &[(LockName, Option<Fence>)]) {
+    /// Forgets the attempts whose subscription or wait is over. Returns the release messages for the locks that have become
+    /// free after native use.
+    pub(crate) fn review(
+        &self,
+        holds: &[(LockName, Option<Fence>)],
+        native: &NativeUse,
+    ) -> Vec<ReleaseMessage> {
+        let mut messages = Vec::new();
         let Table { registries, attempts, len } = &mut *self.0.lock();
         registries.retain(|(registry, _)| registry.strong_count() > 0);
         for (name, hold) in holds {
             let Some(attempts) = attempts.get_mut(name) else { continue };
             attempts.retain(|_, attempt| {
-                let is_same_hold = hold.is_some_and(|hold| *attempt.hold.get_or_insert(hold) == hold);
-                is_same_hold && attempt.registry.strong_count() > 0
+                attempt.is_native |= native.is_used(&attempt.key);
+                let is_blocked = match attempt.is_native {
+                    true => !native.is_free(&attempt.key),
+                    false => hold.is_some_and(|hold| *attempt.hold.get_or_insert(hold) == hold),
+                };
+                if attempt.is_native && !is_blocked {
+                    messages.extend(attempt.release_message());
+                }
+                is_blocked && attempt.registry.strong_count() > 0
             });
         }
         attempts.retain(|_, attempts| !attempts.is_empty());
         *len = attempts.values().map(BTreeMap::len).sum();
+        messages
     }
 
     pub(super) fn waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
@@ -234,7 +260,6 @@ impl Table {
 mod tests {
     use tokio::time::sleep;
 
-    use super::super::Blocker;
     use super::*;
 
     fn owner() -> Owner {
@@ -249,7 +274,8 @@ mod tests {
     async fn after_bursts(name: &str, bursts: &[usize]) -> (Registries, Arc<Registry>) {
         let registries = Registries::default();
         let registry = registries.subscribed(Registry::new(&owner(), name, None));
-        let acquire = RefusedAcquire { key: key(), token: Some(1), blocker: Blocker::NativeLock };
+        let blocker = Blocker::Take { age: Duration::ZERO };
+        let acquire = RefusedAcquire { key: key(), token: Some(1), blocker };
         for acquires in bursts {
             sleep(Duration::from_secs(10)).await;
             for _ in 0..*acquires {
@@ -290,7 +316,7 @@ mod tests {
     async fn a_waiter_counts_until_the_hold_or_its_subscription_ends() {
         let (registries, _registry) = after_bursts("app", &[2]).await;
         for (fence, waiters) in [(7, 1), (7, 1), (8, 0)] {
-            registries.review(&[(key().display_name(), Some(Fence(fence)))]);
+            registries.review(&[(key().display_name(), Some(Fence(fence)))], &NativeUse::default());
             assert_eq!(registries.waiters(None).len(), waiters);
         }
         let (unsubscribed, _) = after_bursts("app", &[2]).await;

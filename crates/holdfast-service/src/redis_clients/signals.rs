@@ -1,7 +1,8 @@
 //! The lists and channels on which lock libraries wait for a release.
 //!
-//! After a force-release, a node sends the signal that the library's own release would send. It only does so for
-//! the names in this table, because on any other list or channel the signal would be spurious application data.
+//! After a force-release, and when a native lock becomes free, a node sends the signal that the library's own release
+//! would send. It only does so for the names in this table, because on any other list or channel the signal would be
+//! spurious application data.
 
 /// How a client listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,8 +27,9 @@ type Row = (Listen, &'static str, &'static str, fn(&str) -> Option<Signal>);
 
 const SIGNALS: [Row; 5] = [
     (Listen::Pop, "lock-signal:", "", python_redis_lock),
-    (Listen::Channel, "redisson_lock__channel:", "", redisson),
-    (Listen::Channel, "redisson_rwlock:", "", redisson),
+    (Listen::Channel, "redisson_lock__channel:", "", |text| redisson(text, "0")),
+    // A writer's release sends 1, which wakes all waiting threads of a process. 0 would wake only one reader.
+    (Listen::Channel, "redisson_rwlock:", "", |text| redisson(text, "1")),
     (Listen::Channel, "", "-channel", spring),
     (Listen::Pattern, "", "-channel:*", spring),
 ];
@@ -48,14 +50,14 @@ fn python_redis_lock(name: &str) -> Option<Signal> {
 }
 
 /// Redisson puts braces around a name that has none, so the locks `a` and `{a}` share a channel.
-fn redisson(text: &str) -> Option<Signal> {
+fn redisson(text: &str, payload: &'static str) -> Option<Signal> {
     let mut names = Vec::new();
     for name in without_waiter(text).into_iter().chain([text]).filter(|name| name.contains('{')) {
         let inside = name.strip_prefix('{').and_then(|rest| rest.strip_suffix('}'));
         names.extend(inside.filter(|inside| !inside.contains('{')).map(str::to_owned));
         names.push(name.to_owned());
     }
-    (!names.is_empty()).then_some(Signal::Lock { names, payload: "0" })
+    (!names.is_empty()).then_some(Signal::Lock { names, payload })
 }
 
 /// Each waiter of a fair lock has its own channel, which ends in `:UUID:THREAD`.

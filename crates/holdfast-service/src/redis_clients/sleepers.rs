@@ -9,7 +9,8 @@ use holdfast_core::{LockName, Owner, RedisWaiter, WaitMethod};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{ms_since, selected};
+use super::native_use::{LOOK_BACK, NativeUse, Poll, Wanted};
+use super::{Blocker, RefusedAcquire, ms_since, selected};
 
 /// A sleep is only linked to a failed lock attempt if it starts within this time.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
@@ -34,6 +35,7 @@ pub(crate) struct Sleepers(Mutex<Table>);
 struct Table {
     locks: BTreeMap<LockName, BTreeMap<u64, Sleeper>>,
     last_id: u64,
+    last_poll: Poll,
     /// Recent failed lock attempts, newest first.
     refusals: VecDeque<Refusal>,
     /// Recently ended blocking pops, newest first. A pop that times out and is retried counts as one wait.
@@ -47,18 +49,23 @@ struct Refusal {
     at: Instant,
     /// Whether an operator has since revoked the hold.
     is_forced: bool,
+    /// Whether native use was the cause. Cleared once a poll has learned that.
+    is_native: bool,
 }
 
 struct EndedSleep {
     key: Key,
     connection: u64,
     since: Instant,
+    signalled_in: Poll,
     at: Instant,
 }
 
 struct Sleeper {
     sleep: Sleep,
     since: Instant,
+    /// Native use up to this poll needs no further signal.
+    signalled_in: Poll,
 }
 
 /// A sleeper's registration, which is removed on drop.
@@ -69,16 +76,17 @@ pub(crate) struct Sleeping {
 }
 
 impl Sleepers {
-    pub(crate) fn refused(&self, key: &Key, owner: &Owner, connection: u64) {
+    pub(crate) fn refused(&self, acquire: &RefusedAcquire, owner: &Owner, connection: u64) {
         let mut table = self.0.lock();
         let at = Instant::now();
         table.refusals.truncate(RECENT_MAX - 1);
         table.refusals.push_front(Refusal {
-            key: key.clone(),
+            key: acquire.key.clone(),
             owner: owner.clone(),
             connection,
             at,
             is_forced: false,
+            is_native: acquire.blocker == Blocker::NativeLock,
         });
     }
 
@@ -89,7 +97,7 @@ impl Sleepers {
         table.ended.retain(|ended| ended.connection != connection || ended.key != *key);
     }
 
-    /// Registers the client as a waiter, to be woken if its lock is force-released. Returns `None` if `sleep.locks` is empty.
+    /// Registers the client as a waiter, for [`Self::wake`]. Returns `None` if `sleep.locks` is empty.
     pub(crate) fn begin(self: &Arc<Self>, mut sleep: Sleep) -> Option<Sleeping> {
         let mut table = self.0.lock();
         table.prune();
@@ -102,21 +110,50 @@ impl Sleepers {
         let key = sleep.locks.first()?.clone();
         let earlier =
             table.ended.iter().find(|ended| ended.connection == sleep.connection && ended.key == key);
-        let sleeper = Sleeper { sleep, since: earlier.map_or_else(Instant::now, |ended| ended.since) };
+        let sleeper = Sleeper {
+            sleep,
+            since: earlier.map_or_else(Instant::now, |ended| ended.since),
+            signalled_in: earlier
+                .map_or(table.last_poll.saturating_sub(LOOK_BACK), |ended| ended.signalled_in),
+        };
         table.last_id += 1;
         let id = table.last_id;
         table.locks.entry(key.display_name()).or_default().insert(id, sleeper);
         Some(Sleeping { sleepers: self.clone(), key, id })
     }
 
-    /// Wakes the clients that are waiting for these locks, or are about to.
-    pub(crate) fn wake(&self, forced: &BTreeSet<LockName>) {
+    /// The locks whose native use [`Self::wake`] needs to know.
+    pub(crate) fn wanted(&self) -> Wanted {
         let mut table = self.0.lock();
-        for refusal in &mut table.refusals {
-            refusal.is_forced |= forced.contains(&refusal.key.display_name());
+        let sleepers = table.locks.values().flat_map(BTreeMap::values);
+        let mut wanted: Wanted =
+            sleepers.flat_map(|sleeper| &sleeper.sleep.locks).map(|key| (key.clone(), false)).collect();
+        if !wanted.is_empty() {
+            table.prune();
+            for refusal in &mut table.refusals {
+                if let Some(has_refused) = wanted.get_mut(&refusal.key) {
+                    *has_refused |= std::mem::take(&mut refusal.is_native);
+                }
+            }
         }
-        for Sleeper { sleep, .. } in table.locks.values().flat_map(BTreeMap::values) {
-            if sleep.locks.iter().any(|key| forced.contains(&key.display_name())) {
+        wanted
+    }
+
+    /// Wakes the clients whose lock has become free after native use, and those that are waiting for a `forced` lock or are
+    /// about to.
+    pub(crate) fn wake(&self, forced: &BTreeSet<LockName>, native: &NativeUse) {
+        let mut table = self.0.lock();
+        table.last_poll = native.poll();
+        let is_forced = |key: &Key| !forced.is_empty() && forced.contains(&key.display_name());
+        if !forced.is_empty() {
+            table.refusals.iter_mut().for_each(|refusal| refusal.is_forced |= is_forced(&refusal.key));
+        }
+        for Sleeper { sleep, signalled_in, .. } in table.locks.values_mut().flat_map(BTreeMap::values_mut) {
+            let is_freed = sleep.locks.iter().any(|key| native.is_freed_after(key, *signalled_in));
+            if is_freed {
+                *signalled_in = native.poll();
+            }
+            if is_freed || sleep.locks.iter().any(is_forced) {
                 (sleep.wake)();
             }
         }
@@ -125,7 +162,7 @@ impl Sleepers {
     pub(super) fn waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
         let mut waiters = Vec::new();
         for (name, sleepers) in selected(&self.0.lock().locks, only) {
-            for Sleeper { sleep: Sleep { owner, method, .. }, since } in sleepers.values() {
+            for Sleeper { sleep: Sleep { owner, method, .. }, since, .. } in sleepers.values() {
                 let waiter =
                     RedisWaiter { owner: owner.clone(), method: *method, waiting_ms: ms_since(*since) };
                 waiters.push((name.clone(), waiter));
@@ -163,13 +200,15 @@ impl Drop for Sleeping {
         if sleepers.is_empty() {
             table.locks.remove(&name);
         }
-        if let Some(Sleeper { sleep: Sleep { connection, method: WaitMethod::Blocked, .. }, since }) = sleeper
+        if let Some(Sleeper { sleep, since, signalled_in }) = sleeper
+            && sleep.method == WaitMethod::Blocked
         {
             table.ended.truncate(RECENT_MAX - 1);
             table.ended.push_front(EndedSleep {
                 key: self.key.clone(),
-                connection,
+                connection: sleep.connection,
                 since,
+                signalled_in,
                 at: Instant::now(),
             });
         }

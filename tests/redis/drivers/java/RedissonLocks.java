@@ -2,8 +2,11 @@ import static java.util.concurrent.TimeUnit.SECONDS;
 
 import java.time.Duration;
 import java.util.Map;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import org.redisson.Redisson;
 import org.redisson.api.RFencedLock;
 import org.redisson.api.RLock;
@@ -25,6 +28,10 @@ final class RedissonLocks {
       case "redisson/read" -> lock(redisson.getReadWriteLock(name).readLock());
       case "redisson/many-read" -> manyReadLocks(redisson, name);
       case "redisson/write" -> lock(redisson.getReadWriteLock(name).writeLock());
+      case "redisson/threads/lock" -> threads(redisson.getLock(name), client);
+      case "redisson/threads/fair" -> threads(redisson.getFairLock(name), client);
+      case "redisson/threads/read" -> threads(redisson.getReadWriteLock(name).readLock(), client);
+      case "redisson/threads/write" -> threads(redisson.getReadWriteLock(name).writeLock(), client);
       case "redisson/fenced" -> fenced(redisson.getFencedLock(name));
       case "redisson/semaphore" -> semaphore(redisson.getSemaphore(name), 1);
       case "redisson/two-permits" -> semaphore(redisson.getSemaphore(name), 2);
@@ -63,6 +70,30 @@ final class RedissonLocks {
   private static Map<String, Step> manyReadLocks(RedissonClient redisson, String name) {
     var locks = IntStream.range(0, 100).mapToObj(at -> redisson.getReadWriteLock(name + ":" + at).readLock()).toList();
     return Map.of("take", () -> locks.stream().allMatch(RLock::tryLock));
+  }
+
+  /** Three threads that wait for one lock, and keep it. */
+  private static Map<String, Step> threads(RLock lock, Client client) {
+    var holding = new AtomicInteger();
+    Runnable acquire =
+        () -> {
+          try {
+            lock.lockInterruptibly();
+            holding.incrementAndGet();
+          } catch (InterruptedException closed) {
+            // The test has ended.
+          }
+        };
+    var threads = Stream.generate(() -> new Thread(acquire)).limit(3).toList();
+    client.onClose(() -> threads.forEach(Thread::interrupt));
+    return Map.of(
+        "start", Step.of(() -> threads.forEach(Thread::start)),
+        "asleep", () -> threads.stream().filter(RedissonLocks::waitsForSignal).count(),
+        "holding", holding::get);
+  }
+
+  private static boolean waitsForSignal(Thread thread) {
+    return Stream.of(thread.getStackTrace()).anyMatch(frame -> frame.getClassName().equals(Semaphore.class.getName()));
   }
 
   private static Map<String, Step> fenced(RFencedLock lock) {

@@ -105,7 +105,7 @@ impl RedisService {
             }
             count(&acquire.key, Some(ErrorCode::Held));
             self.service.count_refusal(&name, owner);
-            clients.sleepers.refused(&acquire.key, owner, *connection);
+            clients.sleepers.refused(acquire, owner, *connection);
             if clients.registries.refused(&name, acquire, owner, *connection) {
                 clients.pollers.stop(&acquire.key, *connection);
             }

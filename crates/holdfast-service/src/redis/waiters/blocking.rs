@@ -160,7 +160,7 @@ impl RedisService {
         })
     }
 
-    /// If a lock library uses this list to signal releases, arranges for a force-release to send the same signal.
+    /// If a lock library uses this list to signal releases, arranges for other kinds of release to send the same signal.
     fn sleep_on_signal(&self, pop: &Pop<'_>, signal: mpsc::Sender<Reply>) -> Option<Sleeping> {
         let ("blpop", [_, list, _timeout]) = (pop.request.command.name, &pop.request.args[..]) else {
             return None;

@@ -1,5 +1,5 @@
-//! Tracks clients that wait for a lock, and wakes them after a force-release, which bypasses their library's release
-//! script.
+//! Tracks clients that wait for a lock, and wakes them when their library's release script does not: after a
+//! force-release, and when a native lock becomes free.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -14,9 +14,9 @@ use holdfast_replica::requests::Consistency;
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::pubsub::channels::{Subscriber, Topic};
 use crate::redis::state::RedisService;
-use crate::redis_clients::{Listen, Registry, Signal, Sleep, Sleeping};
+use crate::redis_clients::{Listen, NativeUse, Registry, Signal, Sleep, Sleeping};
 
-/// Events are polled, so that this adds no work to granting a lock.
+/// The table and its events are polled, so that this adds no work to granting a lock.
 const INTERVAL: Duration = Duration::from_millis(200);
 
 impl RedisService {
@@ -75,16 +75,19 @@ impl RedisService {
 
     pub(crate) async fn follow_holds(&self) -> Infallible {
         let clients = &self.service.redis_clients;
-        let mut seen = None;
+        let (mut seen, mut native) = (None, NativeUse::default());
         loop {
             tokio::time::sleep(INTERVAL).await;
             clients.pollers.prune();
-            let locks = clients.registries.locks_to_review();
-            let look = |table: &LockTable, _| {
+            let mut wanted = clients.sleepers.wanted();
+            let locks = clients.registries.locks_to_review(&mut wanted);
+            let look = |table: &LockTable, now| {
+                // A copy, so that looking up many locks does not delay the state machine.
+                let keys = (!wanted.is_empty()).then(|| table.draft(now, self.options.key_bytes_max));
                 let with_hold = |name: &LockName| (name.clone(), table.highest_of_holders(name));
-                (table.event_history(), locks.iter().map(with_hold).collect::<Vec<_>>())
+                (table.event_history(), keys, locks.iter().map(with_hold).collect::<Vec<_>>())
             };
-            let Ok((events, holds)) = self.service.replica.read(Consistency::Stale, look).await else {
+            let Ok((events, keys, holds)) = self.service.replica.read(Consistency::Stale, look).await else {
                 continue;
             };
             let forced: BTreeSet<_> = events
@@ -92,15 +95,15 @@ impl RedisService {
                 .filter(|event| matches!(event.what, EventKind::Ended { cause: Cause::Forced, .. }))
                 .map(|event| event.lock.clone())
                 .collect();
-            if !forced.is_empty() {
-                clients.sleepers.wake(&forced);
-                for message in clients.registries.release_messages(&forced) {
-                    if self.scripts.spring_keys.covers(&message.payload) {
-                        self.channels.deliver_release(message);
-                    }
+            native.update(wanted, keys.as_ref(), &events);
+            clients.sleepers.wake(&forced, &native);
+            let mut messages = clients.registries.release_messages(&forced);
+            messages.extend(clients.registries.review(&holds, &native));
+            for message in messages {
+                if self.scripts.spring_keys.covers(&message.payload) {
+                    self.channels.deliver_release(message);
                 }
             }
-            clients.registries.review(&holds);
         }
     }
 }
