@@ -147,6 +147,21 @@ async fn new_redis_locks_on_a_foreign_name_are_rejected_and_existing_ones_delay_
 }
 
 #[tokio::test]
+async fn the_command_that_remove_advises_clears_a_completed_run() {
+    let cluster = Cluster::start(1).await;
+    let run = async |script: &str| shell(script, &cluster, &cluster).await;
+    assert!(
+        run(r#"holdfast lock "ann's jobs/1" --once 24h --endpoints $MAIN -- true"#).await.status.success()
+    );
+    let remove = r#"holdfast prefixes remove "ann's jobs/*" --again --endpoints $MAIN"#;
+    let error = String::from_utf8(run(remove).await.stderr).unwrap();
+    let advised = error.split('`').nth(1).expect(&error);
+    assert!(advised.starts_with("holdfast clear-run --prefix") && error.contains("can run again"), "{error}");
+    let cleared = run(&format!("{advised}; {remove}")).await;
+    assert!(cleared.status.success(), "{cleared:?}");
+}
+
+#[tokio::test]
 async fn an_invalid_prefix_change_is_rejected_with_its_field_and_changes_nothing() {
     let cluster = Cluster::start(1).await;
     let (client, json) = (cluster.client(1), [("content-type", "application/json")]);

@@ -8,7 +8,7 @@ use holdfast_api::latest::{ClusterPrefixes, SetPrefixesRequest, parse_prefix};
 use holdfast_client::{Answer, CallError, Client};
 use holdfast_core::{FENCES_ABOVE_MAX, Ownership, Prefix, Prefixes};
 
-use crate::api::{ClientArgs, OutputArgs, client};
+use crate::api::{ClientArgs, CredentialArgs, OutputArgs, client};
 use crate::output::exit::{BUSY, CONFLICT, Failure, note};
 use crate::output::{self, duration, print};
 use crate::process::runtime;
@@ -152,14 +152,40 @@ async fn remove(args: &RemovePrefixArgs) -> Result<(), Failure> {
         let in_use =
             format!("this cluster no longer grants locks under {prefix}, but still has {}", locks(&state));
         if started.elapsed() >= args.wait {
-            let advice = "Do not assign the prefix to another cluster yet. Retry with --again and a longer --wait, or revoke the holds \
-                with force-release or force-release-all";
+            let advice = format!(
+                "Do not assign the prefix to another cluster yet. Retry with --again and a longer --wait, or revoke the holds \
+                 with force-release or force-release-all. A completed run of --once cannot be revoked, and counts until its \
+                 period ends. To clear it, so that the job can run again, use `{}`",
+                clear_run_command(prefix, &client, &args.common.client.connection.credentials)
+            );
             return Err(Failure::new(BUSY, format!("{in_use}. {advice}")));
         }
         if !std::mem::replace(&mut has_told, true) {
             note(&format!("{in_use}; waiting"));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The command repeats the connection options, because without them it could reach the other cluster.
+fn clear_run_command(prefix: &Prefix, client: &Client, credentials: &CredentialArgs) -> String {
+    // `clear-run` does not accept a prefix that matches every name.
+    let runs = match prefix.as_str() {
+        "" => "NAME".into(),
+        prefix => format!("--prefix {}", shell_word(prefix)),
+    };
+    let endpoints = shell_word(&client.endpoints().join(","));
+    let mut words = vec![format!("holdfast clear-run {runs} --reason moved --endpoints {endpoints}")];
+    for (flag, path) in [("--certs", &credentials.certs), ("--api-key-file", &credentials.api_key_file)] {
+        words.extend(path.iter().map(|path| format!("{flag} {}", shell_word(&path.to_string_lossy()))));
+    }
+    words.join(" ")
+}
+
+fn shell_word(text: &str) -> String {
+    match text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.,:/".contains(letter)) {
+        true => text.into(),
+        false => format!("'{}'", text.replace('\'', r"'\''")),
     }
 }
 
