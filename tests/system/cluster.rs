@@ -15,6 +15,7 @@ mod replica_mismatch;
 mod restart;
 mod rollbacks;
 mod rolling_restart;
+mod separate_clusters;
 mod standby;
 pub(crate) mod startup;
 mod status_polling;

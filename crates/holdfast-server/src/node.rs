@@ -153,6 +153,7 @@ impl Node {
             client_url: client_url.clone(),
             initial_cluster: config.initial_cluster,
             mode,
+            is_exposed: transport.exposed.is_some(),
             promotion: config.promotion,
             leader_priority: config.leader_priority,
             max_cluster_version: config.max_cluster_version,

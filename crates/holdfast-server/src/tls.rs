@@ -28,7 +28,7 @@ pub(crate) struct Transport {
     pub(crate) metrics: Arc<TlsMetrics>,
     pub(crate) expiring_clients: ExpiringClients,
     /// An address of the node that other machines can reach.
-    exposed: Option<SocketAddr>,
+    pub(crate) exposed: Option<SocketAddr>,
     logged_refusals: Mutex<Vec<(Instant, String)>>,
 }
 

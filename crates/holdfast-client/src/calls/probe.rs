@@ -1,9 +1,9 @@
-//! Single `GET` requests without retries: health checks and metrics.
+//! Single `GET` requests without retries: health checks, metrics and the cluster's state.
 
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use holdfast_api::Member;
+use holdfast_api::{Cluster, Member};
 
 use crate::client::Client;
 use crate::http::classify::Failure;
@@ -57,6 +57,16 @@ impl Client {
         let is_downgrade = self.shared.endpoints.first_https().is_some() && !is_https(&url);
         let key = self.shared.api_key.as_ref().filter(|_| !is_downgrade);
         text(&url, get(&self.shared.transport, &url, key, ANY_LATE_RESULT, timeout).await?)
+    }
+
+    /// Like [`Client::cluster`], but asks only the current endpoint, and only once. For `holdfast cluster status`.
+    #[doc(hidden)]
+    pub async fn probe_cluster(&self, timeout: Duration) -> Result<Cluster, String> {
+        let endpoints = &self.shared.endpoints;
+        let (url, key) =
+            (format!("{}/v1/cluster", endpoints.url(endpoints.current())), self.shared.api_key.as_ref());
+        let body = text(&url, get(&self.shared.transport, &url, key, ANY_LATE_RESULT, timeout).await?)?;
+        serde_json::from_str(&body).map_err(|error| error.to_string())
     }
 
     /// Whether the node at an endpoint is ready. Concurrent callers share one probe.

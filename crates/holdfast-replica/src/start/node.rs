@@ -13,6 +13,7 @@ use openraft_rt_tokio::TokioRuntime;
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::leader::changes::Promotion;
 use crate::leader::waiter_liveness::send_waiters_away;
+use crate::membership::bootstrap::Bootstrap;
 use crate::membership::host_names;
 use crate::network::{self, AddressBook, Peering, TcpTransport};
 use crate::raft::poison::PoisonEntry;
@@ -55,6 +56,8 @@ pub struct NodeOptions {
     pub initial_cluster: Vec<(NodeId, String)>,
     /// Whether the node forms a cluster, if it has none yet.
     pub mode: StartMode,
+    /// Whether the node listens on an address that other machines can reach.
+    pub is_exposed: bool,
     /// Whether it stays a learner.
     pub promotion: Promotion,
     /// The leader transfers leadership to a voter with a higher priority.
@@ -90,6 +93,7 @@ impl NodeOptions {
             client_url: format!("http://node-{node_id}"),
             initial_cluster: Vec::new(),
             mode: StartMode::Form,
+            is_exposed: false,
             promotion: Promotion::WhenCaughtUp,
             leader_priority: 0,
             max_cluster_version: None,
@@ -155,6 +159,9 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     .await?;
     known_peers.follow(&replica);
     let tasks = &replica.0.tasks;
+    if options.is_exposed && options.initial_cluster.is_empty() {
+        tasks.start_finite("single node", warn_of_new_cluster(replica.0.bootstrap.clone()));
+    }
     let other_clusters = &replica.0.other_clusters;
     other_clusters.remember_addresses(); // Before this node announces a new one.
     tasks.start_finite("former addresses", other_clusters.clone().watch_addresses(peering.clone()));
@@ -182,6 +189,16 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
         other_clusters.ask_outsiders_at_startup().await;
     }
     Ok(replica)
+}
+
+/// A forgotten list or a lost volume looks like the first start of a single node, so only the operator can tell them apart.
+async fn warn_of_new_cluster(bootstrap: Arc<Bootstrap<TokioRuntime>>) {
+    bootstrap.created().await;
+    tracing::warn!(
+        "this node has created a new cluster of one node, because it has no data and neither --initial-cluster nor --join. \
+         It shares no locks with any other node. If it should be part of a larger cluster, stop it, empty its data \
+         directory, and start it with one of these options"
+    );
 }
 
 /// Opening reads the whole log and all snapshots, so it runs on blocking threads.

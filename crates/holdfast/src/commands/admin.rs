@@ -5,6 +5,7 @@ mod add_member;
 pub(crate) mod backup;
 pub(crate) mod certs;
 pub(crate) mod cluster;
+mod endpoint_clusters;
 pub(crate) mod prefixes;
 pub(crate) mod redis;
 pub(crate) mod whoami;

@@ -41,7 +41,8 @@ Exit status:
 pub(crate) const STATUS_STATUSES_HELP: &str = "\
 Exit status:
   0   a leader is available; with --check, the cluster is also healthy
-  1   with --check: the cluster is available but degraded, for example because a node is down;
+  1   with --check: the cluster is available but degraded, for example because a node is down,
+      or the endpoints do not all belong to one cluster;
       with --ready: a member is not ready
   64  the command line is not valid
   69  no leader is available, or no node responds

@@ -4,16 +4,17 @@ use std::time::Duration;
 
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand};
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use holdfast_api::latest;
 use holdfast_client::api::Cluster;
 use holdfast_client::{Answer, CallError, Client, Unanswered};
 
 use super::add_member::{self, AddMemberArgs};
 use super::backup::{self, BackupArgs};
+use super::endpoint_clusters;
 use crate::api::{self, ClientArgs, ConnectionArgs, OutputArgs};
 use crate::commands::node::restore::{self, RestoreArgs};
-use crate::output::exit::{Failure, STATUS_STATUSES_HELP, STATUSES_HELP, UNREACHABLE, note};
+use crate::output::exit::{Failure, OTHER, STATUS_STATUSES_HELP, STATUSES_HELP, UNREACHABLE, note};
 use crate::output::{outage, print};
 use crate::process::runtime;
 
@@ -102,18 +103,28 @@ pub(crate) fn run(command: ClusterCommand) -> Result<(), Failure> {
 
 fn status(args: StatusArgs) -> Result<(), Failure> {
     let clients = Clients::new(&args.client)?;
-    let mut seen = None;
+    let (mut seen, mut difference) = (None, None);
     let asked = async {
-        let response = clients.status().await?;
+        let response;
+        (response, difference) =
+            join(clients.status(), endpoint_clusters::compare(&clients.each, args.client.timeout)).await;
+        let response = response?;
         seen = Some((response.value.clone(), response.parse()?));
         Ok(response)
     };
-    match args.check && !args.output.json {
-        true => drop(runtime::for_client()?.block_on(asked).map_err(|error| Failure::of_call(&error))?),
-        false => api::call_and_print(asked, &args.output, print::cluster)?,
+    let printed = match args.check && !args.output.json {
+        true => runtime::for_client()?.block_on(asked).map(drop).map_err(|error| Failure::of_call(&error)),
+        false => api::call_and_print(asked, &args.output, print::cluster),
+    };
+    if let Some(difference) = &difference {
+        note(&format!("warning: {difference}"));
     }
+    printed?;
     let (cluster, details) = seen.expect("an answer was printed");
     health_result(&cluster, args.check)?;
+    if args.check && difference.is_some() {
+        return Err(Failure::already_written(OTHER));
+    }
     if args.ready { readiness_result(&details) } else { Ok(()) }
 }
 
@@ -263,7 +274,6 @@ mod tests {
     use holdfast_client::api::ClusterHealth;
 
     use super::*;
-    use crate::output::exit::OTHER;
 
     fn status_of(leader_id: Option<u64>, health: &str, is_check: bool) -> u8 {
         let health = ClusterHealth { status: health.into(), reasons: vec!["node 3 does not answer".into()] };
