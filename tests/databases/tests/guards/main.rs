@@ -13,6 +13,7 @@ mod programs;
 mod protected_tables;
 mod protecting_again;
 mod races;
+mod readers;
 mod recipes;
 mod sqlite;
 mod store;
