@@ -40,7 +40,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The wall clock of {{ $labels.instance }} is out of sync"
-          description: "The clock differs from the leader's by {{ $value | humanizeDuration }}. Leases are not affected, but timestamps in histories and logs are. Check the node's time synchronisation."
+          description: "The clock differs from the leader's by {{ $value | humanizeDuration }}. Timestamps in histories and logs are wrong. Follow the runbook before you correct the time, because a fast correction by chrony can make leases unsafe."
           runbook: docs/operate/alerts.md#holdfastwallclockoff
       - alert: HoldfastClientsCrowded
         expr: holdfast_warning{about="clients"} == 1
