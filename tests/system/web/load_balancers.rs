@@ -115,14 +115,15 @@ fn haproxy(program: &Path, lines: &str, nodes: &Nodes) -> Balancer {
     Balancer::start(command, directory, at)
 }
 
-fn nginx(program: &Path, lines: &str, nodes: &Nodes) -> Balancer {
+fn nginx(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
     let (directory, at) = place();
+    let [lines, limits] = lines else { panic!("the page has two files for nginx") };
     let lines = nodes.fill_in(lines, at);
     // Run as a single process that is easy to kill, with all its files in the temporary directory.
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|of| format!("{of}_temp_path {of};\n"));
     let config = format!(
-        "daemon off;\nmaster_process off;\npid pid;\nerror_log stderr;\nevents {{}}\nhttp {{\naccess_log off;\n{}{lines}}}\n",
+        "daemon off;\nmaster_process off;\npid pid;\nerror_log stderr;\n{limits}http {{\naccess_log off;\n{}{lines}}}\n",
         temporary.concat()
     );
     fs::write(directory.path().join("nginx.conf"), config).unwrap();
@@ -155,7 +156,7 @@ async fn load_balancers_skip_a_node_that_is_not_ready() {
         haproxy(&program, &usual, &nodes).passes_over_the_node_that_is_not_ready().await;
     }
     if let Some(program) = require_program("nginx") {
-        nginx(&program, &blocks("nginx")[0], &nodes).passes_over_the_node_that_is_not_ready().await;
+        nginx(&program, &blocks("nginx"), &nodes).passes_over_the_node_that_is_not_ready().await;
     }
     if let Some(program) = require_program("traefik") {
         traefik(&program, &blocks("yaml"), &nodes).passes_over_the_node_that_is_not_ready().await;
