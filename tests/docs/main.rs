@@ -3,6 +3,7 @@
 
 mod commands;
 mod pages;
+mod prefixes;
 mod rust_client;
 mod terminal;
 mod troubleshooting;
@@ -34,7 +35,7 @@ fn block_of(path: &str, language: &str, containing: &str) -> String {
     let page = text(path);
     let start = format!("```{language}\n");
     let blocks = page.split(&start).skip(1);
-    let mut blocks = blocks.filter_map(|rest| rest.split("\n```").next());
+    let mut blocks = blocks.filter_map(|rest| Some(rest.split_once("```")?.0.trim_end()));
     blocks.find(|block| block.contains(containing)).expect("the page has this block").to_owned()
 }
 
