@@ -151,19 +151,23 @@ impl fmt::Display for Refusal {
 /// A run that was completed in the current period.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the run was already completed {} ago by {owner:?} with fence {fence}; the next run is due in {}",
+    "the run was already completed {} ago by {owner:?} with fence {fence}; the next run is {}",
     format_duration(*.done_ago),
-    format_duration(*.next_in)
+    due(*.next_in)
 )]
 pub struct AlreadyDone {
     /// The owner of that run.
     pub owner: String,
     /// The fence of that run.
     pub fence: u64,
-    /// The time until the next run is allowed.
+    /// The time until the next run is allowed. It is zero if this attempt waited for a run that outlasted its period.
     pub next_in: Duration,
     /// The time since the run was completed.
     pub done_ago: Duration,
+}
+
+fn due(next_in: Duration) -> String {
+    if next_in.is_zero() { "already due".into() } else { format!("due in {}", format_duration(next_in)) }
 }
 
 impl AlreadyDone {

@@ -111,3 +111,12 @@ async fn a_multi_lock_acquire_rejects_hold_options() {
     assert!(matches!(&error, AcquireError::Refused(refusal) if refusal.status == 400), "{error}");
     assert!(fake.all().is_empty());
 }
+
+#[test]
+fn a_run_that_outlasted_its_period_says_that_the_next_one_is_already_due() {
+    for (seconds, end) in [(0, "the next run is already due"), (5, "the next run is due in 5s")] {
+        let next_in = Duration::from_secs(seconds);
+        let done = AlreadyDone { owner: "a".into(), fence: 7, next_in, done_ago: Duration::ZERO };
+        assert!(done.to_string().ends_with(end), "{done}");
+    }
+}

@@ -79,9 +79,10 @@ pub(crate) fn lock(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<Exit
     match run_under(&target, &args.run, matches)? {
         Outcome::Ran(code) => Ok(code),
         Outcome::AlreadyDone(done) => {
-            // The period began before the run was completed, so it is at least this long.
+            // A period that is not over began before the run was completed, so it is at least this long.
             let skipped_for = done.done_ago.saturating_add(done.next_in);
-            if let Some(interval) = args.hold_options.once.filter(|interval| skipped_for > *interval) {
+            let is_too_long = |interval: &Duration| !done.next_in.is_zero() && skipped_for > *interval;
+            if let Some(interval) = args.hold_options.once.filter(is_too_long) {
                 note(&skipped_too_long(&args.run.name, &done, interval));
             } else if !args.run.quiet {
                 note(&already_done(&args.run.name, &done));
@@ -116,8 +117,7 @@ impl Target {
 }
 
 fn already_done(name: &str, done: &AlreadyDone) -> String {
-    let next_in = duration::text_of(done.next_in);
-    format!("{}. The command was not run; the next run is due in {next_in}", exit::already_done(name, done))
+    format!("{}. The command was not run; {}", exit::already_done(name, done), exit::next_run(done))
 }
 
 fn skipped_too_long(name: &str, done: &AlreadyDone, interval: Duration) -> String {

@@ -148,6 +148,14 @@ pub(crate) fn already_done(name: &str, done: &AlreadyDone) -> String {
     )
 }
 
+/// Says when the run after a completed one is allowed.
+pub(crate) fn next_run(done: &AlreadyDone) -> String {
+    match done.next_in.is_zero() {
+        true => "the next run is already due".into(),
+        false => format!("the next run is due in {}", duration::text_of(done.next_in)),
+    }
+}
+
 /// The message for a deadlock.
 pub(crate) fn deadlock(cycle: &[String]) -> String {
     if let [name] = cycle {

@@ -53,6 +53,21 @@ async fn quiet_hides_a_skip_unless_it_lasts_longer_than_the_interval() {
 }
 
 #[tokio::test]
+async fn a_standby_of_a_slow_run_hears_that_the_next_run_is_already_due() {
+    let problem = json!({
+        "code": "already_done", "detail": "It was.", "owner": "host-2:17", "fence": 12, "next_in_ms": 0,
+        "done_ms_ago": 70_000,
+    });
+    let fake = Fake::start(move |_| Reply::Body(409, problem.to_string())).await;
+    let mut acquire = holdfast(&fake.url());
+    acquire.args(["acquire", "db", "--once", "1m"]);
+    for command in [lock(&fake, &["--once", "1m"], "exit 1"), acquire] {
+        let message = stderr(&run(command).await);
+        assert!(message.ends_with("; the next run is already due\n"), "{message}");
+    }
+}
+
+#[tokio::test]
 async fn strict_sends_the_whole_interval_and_minimum_hold() {
     let fake = agreeing(60_000).await;
     let options = ["--once", "2s", "--min-hold", "1m", "--strict"];

@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use super::options::{HoldOptionArgs, ShareArgs, WaitArgs};
 use super::session;
 use crate::api::{ClientArgs, OutputArgs, call, call_and_print, client, given, required_token, token};
-use crate::output::exit::{Failure, already_done, wait_advice};
+use crate::output::exit::{Failure, already_done, next_run, wait_advice};
 use crate::output::{duration, print};
 
 #[derive(Debug, Args)]
@@ -147,11 +147,7 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
         };
     }
     if let Refusal { already_done: Some(done), .. } = &**refusal {
-        failure.message = format!(
-            "{}; the next run is due in {}",
-            already_done(name, done),
-            duration::text_of(done.next_in)
-        );
+        failure.message = format!("{}; {}", already_done(name, done), next_run(done));
     }
     if let Refusal { delay: Some(delay), .. } = &**refusal {
         let (delay, advice) = (duration::text_of(*delay), wait_advice(*delay));
