@@ -33,6 +33,8 @@ const DEFAULT_LONG_POLL: Duration = Duration::from_secs(25);
 const LONG_POLL_MIN: Duration = Duration::from_secs(1);
 /// Below the service's longest wait for one request.
 const LONG_POLL_MAX: Duration = Duration::from_secs(570);
+/// An endless wait, a watch and an observer tolerate an outage of this many timeouts, once they have reached the cluster.
+pub(crate) const TIMEOUTS_AFTER_CONTACT: u32 = 6;
 
 /// A client of one cluster. Clones share the connections and the current endpoint.
 ///
@@ -195,6 +197,11 @@ impl Client {
         RetryPolicy::until(self.now().after(self.shared.timeout))
     }
 
+    /// The policy for a watch or an observer that has reached the cluster before.
+    pub(crate) fn policy_after_contact(&self) -> RetryPolicy {
+        RetryPolicy::until(self.now().after(self.shared.timeout.saturating_mul(TIMEOUTS_AFTER_CONTACT)))
+    }
+
     /// Retries a request until it gets a definite response or times out. All requests but a transfer are idempotent.
     pub(crate) async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<Answer<T>, CallError> {
         self.call_with(request, self.policy()).await
@@ -257,8 +264,12 @@ impl Client {
     }
 
     /// Retries a read until the head of its response arrives. Also returns the index of the endpoint.
-    pub(crate) async fn open_stream(&self, request: &Request) -> Result<(usize, Response), CallError> {
-        let policy = RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, ..self.policy() };
+    pub(crate) async fn open_stream(
+        &self,
+        request: &Request,
+        policy: RetryPolicy,
+    ) -> Result<(usize, Response), CallError> {
+        let policy = RetryPolicy { first_timeout: RetryPolicy::TIMEOUT_MAX, ..policy };
         let opened = self
             .retry(policy, request.purpose, |at, route| async move {
                 Ok((at, self.send(at, &route, request).await?))

@@ -14,7 +14,7 @@ use holdfast_api::{ErrorCode, Problem, Token};
 use super::admission::{Admission, DEADLINE_GRACE};
 use super::grant::{GrantBody, verify};
 use super::target::Target;
-use crate::client::Client;
+use crate::client::{Client, TIMEOUTS_AFTER_CONTACT};
 use crate::http::classify::Failure;
 use crate::http::lookup::LOOKUP_PATIENCE;
 use crate::http::request::Purpose;
@@ -33,8 +33,6 @@ const RESEND_MARGIN: Duration = Duration::from_secs(10);
 /// How long a replaced request stays open.
 const OVERLAP: Duration = Duration::from_secs(5);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
-/// An endless wait tolerates an outage of this many client timeouts, once it has seen a ready node.
-pub(crate) const TIMEOUTS_AFTER_CONTACT: u32 = 6;
 
 pub(super) struct Attempt<'a, T> {
     client: &'a Client,

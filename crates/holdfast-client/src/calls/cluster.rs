@@ -55,7 +55,7 @@ impl Client {
 
     /// Starts a backup. It contains every write that was acknowledged before this call.
     pub async fn backup(&self) -> Result<BackupStream, CallError> {
-        Ok(BackupStream(self.open_stream(&Request::get("/v1/cluster/backup")).await?.1))
+        Ok(BackupStream(self.open_stream(&Request::get("/v1/cluster/backup"), self.policy()).await?.1))
     }
 }
 

@@ -19,7 +19,17 @@ impl Client {
         name: &str,
         consistency: Consistency,
     ) -> Result<Answer<Election>, CallError> {
-        self.call(Request::get(election_path(&lock_name(name)?, "")).consistency(consistency)).await
+        self.get_election_with(name, consistency, self.policy()).await
+    }
+
+    pub(crate) async fn get_election_with(
+        &self,
+        name: &str,
+        consistency: Consistency,
+        policy: RetryPolicy,
+    ) -> Result<Answer<Election>, CallError> {
+        self.call_with(Request::get(election_path(&lock_name(name)?, "")).consistency(consistency), policy)
+            .await
     }
 
     /// Changes the leader's value without renewing its lease. It fails like [`Client::renew`].

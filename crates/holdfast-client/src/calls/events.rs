@@ -39,6 +39,7 @@ pub struct Watch {
     /// The query parameter that selects the locks, and its value.
     filter: (&'static str, String),
     seq: Option<u64>,
+    has_connected: bool,
     /// The index of the endpoint, its response, and the bytes that are not parsed yet.
     connection: Option<(usize, Response, Parser)>,
 }
@@ -48,17 +49,21 @@ impl Client {
     ///
     /// The stream has no gaps, except where [`WatchItem::Reset`] reports one. List first, then watch from the list's `seq`.
     pub fn watch(&self, prefix: impl Into<String>, since: Option<u64>) -> Watch {
-        Watch { client: self.clone(), filter: ("prefix", prefix.into()), seq: since, connection: None }
+        Watch::new(self, ("prefix", prefix.into()), since)
     }
 
     /// Like [`Client::watch`] for a single lock, so it only needs permission to read that lock. Version 0.1 does not
     /// support it.
     pub fn watch_lock(&self, name: impl Into<String>, since: Option<u64>) -> Watch {
-        Watch { client: self.clone(), filter: ("name", name.into()), seq: since, connection: None }
+        Watch::new(self, ("name", name.into()), since)
     }
 }
 
 impl Watch {
+    fn new(client: &Client, filter: (&'static str, String), seq: Option<u64>) -> Self {
+        Self { client: client.clone(), filter, seq, has_connected: false, connection: None }
+    }
+
     /// The number up to which all events were delivered, once it is known.
     pub fn seq(&self) -> Option<u64> {
         self.seq
@@ -66,7 +71,8 @@ impl Watch {
 
     /// Waits for the next item. It is cancel safe.
     ///
-    /// It fails if no stream can be opened within the client's timeout. The next call tries again.
+    /// It fails if no stream can be opened within the client's timeout or, once the watch has connected, within six times
+    /// that timeout. The next call tries again.
     pub async fn next(&mut self) -> Result<WatchItem, CallError> {
         let mut backoff = Backoff::up_to(backoff::PAUSE_MAX);
         loop {
@@ -74,7 +80,13 @@ impl Watch {
                 let request = Request::get("/v1/events")
                     .query(self.filter.0, Some(&self.filter.1))
                     .query("since", self.seq);
-                let (at, response) = self.client.open_stream(&request).await?;
+                let policy = if self.has_connected {
+                    self.client.policy_after_contact()
+                } else {
+                    self.client.policy()
+                };
+                let (at, response) = self.client.open_stream(&request, policy).await?;
+                self.has_connected = true;
                 self.seq = self.seq.or(number_header(&response, "holdfast-seq"));
                 self.connection = Some((at, response, Parser::default()));
                 continue;

@@ -10,9 +10,8 @@ use super::error::AcquireError;
 use super::leadership::Leadership;
 use super::request::{LockRequest, WaitNotice};
 use super::session::Session;
-use crate::calls::attempt::TIMEOUTS_AFTER_CONTACT;
 use crate::calls::target::Target;
-use crate::client::Client;
+use crate::client::{Client, TIMEOUTS_AFTER_CONTACT};
 use crate::http::request::lock_name;
 use crate::model::error::CallError;
 use crate::model::options::{Consistency, Wait};
@@ -128,11 +127,16 @@ pub struct Observer {
 impl Observer {
     /// Returns the leader: immediately on the first call, later when the leader or its value has changed.
     ///
-    /// It is cancel safe. After an error, the next call polls again.
+    /// It is cancel safe. After its first result, it retries through an outage of six times the client's timeout. After an
+    /// error, the next call polls again.
     pub async fn next(&mut self) -> Result<Option<Leader>, CallError> {
+        let (client, name) = (&self.election.request.client, &self.election.name);
         loop {
             self.polls.tick().await;
-            let leader = self.election.leader().await?;
+            let policy =
+                if self.reported.is_some() { client.policy_after_contact() } else { client.policy() };
+            let leader =
+                client.get_election_with(name, Consistency::Linearizable, policy).await?.value.leader;
             let current = Some(leader.as_ref().map(|leader| (leader.fence, leader.value.clone())));
             if self.reported != current {
                 self.reported = current;

@@ -27,6 +27,7 @@ mod schedule;
 mod scoped;
 mod sessions;
 mod waiting;
+mod watching;
 
 use std::time::Duration;
 
