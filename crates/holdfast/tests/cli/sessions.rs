@@ -50,6 +50,26 @@ async fn a_session_is_opened_and_its_token_printed_once() {
 }
 
 #[tokio::test]
+async fn a_renewal_names_the_force_released_locks_and_succeeds() {
+    let arguments = ["session", "renew", "17", "--token", TOKEN];
+    assert_eq!(ran(&agreeing().await, &arguments, &[]).await.2, "");
+    let renewed = json!({
+        "id": "17", "owner": "me", "token": TOKEN, "ttl_ms": 60_000, "expires_in_ms": 60_000,
+        "forced": [{"name": "a", "fence": 7}, {"name": "b", "fence": 9}],
+    });
+    let fake = Fake::replying([Reply::Body(200, renewed.to_string())]).await;
+    for format in [&[][..], &["--json"]] {
+        let (exit, stdout, stderr) = ran(&fake, &[&arguments[..], format].concat(), &[]).await;
+        assert_eq!(exit, 0);
+        assert!(
+            stderr.contains(r#"force-released "a" (fence 7)"#) && stderr.contains(r#""b" (fence 9)"#),
+            "{stderr}"
+        );
+        assert!(stdout.contains("17") && !stdout.contains("force-released"), "{stdout}");
+    }
+}
+
+#[tokio::test]
 async fn session_get_and_list_print_their_sessions() {
     let fake = agreeing().await;
     let (exit, stdout, _) = ran(&fake, &["session", "get", "17"], &[]).await;

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use holdfast_client::api::Token;
+use holdfast_client::api::{Fenced, SessionRenewed, Token};
 use holdfast_client::{SessionPage, SessionRef, fresh_token};
 
 use super::force::InterventionArgs;
 use crate::api::{
     ClientArgs, OutputArgs, ReadArgs, call_and_print, client, consistency, given, parse_list_limit, read,
 };
-use crate::output::exit::{Failure, STATUSES_HELP};
+use crate::output::exit::{Failure, STATUSES_HELP, note};
 use crate::output::{duration, print};
 
 #[derive(Debug, Subcommand)]
@@ -18,7 +18,7 @@ pub(crate) enum SessionCommand {
     /// Open a session and print its id and token
     #[command(after_help = STATUSES_HELP)]
     Open(OpenSessionArgs),
-    /// Renew a session, and with it everything that it holds
+    /// Renew a session with everything that it holds, and name its force-released locks on stderr
     #[command(after_help = STATUSES_HELP)]
     Renew(KnownSessionArgs),
     /// End a session with all its holds and waits
@@ -138,7 +138,17 @@ fn open(args: OpenSessionArgs) -> Result<(), Failure> {
 
 fn renew(args: KnownSessionArgs) -> Result<(), Failure> {
     let (client, session) = (client(&args.client)?, known(args.id, args.token)?);
-    call_and_print(client.renew_session(&session), &args.output, print::renewed_session)
+    let renewal = async {
+        let response = client.renew_session(&session).await?;
+        // This is not a failure, because a renewal loop must keep the session's other locks.
+        for Fenced { name, fence } in response.parse::<SessionRenewed>()?.forced {
+            note(&format!(
+                "an operator force-released {name:?} (fence {fence}). Stop the work that this lock protects"
+            ));
+        }
+        Ok(response)
+    };
+    call_and_print(renewal, &args.output, print::renewed_session)
 }
 
 fn end(args: KnownSessionArgs) -> Result<(), Failure> {
