@@ -16,6 +16,7 @@ mod job_control;
 mod lease;
 mod no_leader;
 mod owner;
+mod release;
 mod roles;
 mod signals;
 mod stop_report;
@@ -33,8 +34,7 @@ use std::time::Duration;
 
 use clap::ArgMatches;
 use holdfast_client::{
-    AcquireError, AlreadyDone, Client, Guard, Leadership, LossReason, Refusal, ReleaseError, Wait,
-    WaitNotice, holds_text,
+    AcquireError, AlreadyDone, Client, Guard, Leadership, LossReason, Refusal, Wait, WaitNotice, holds_text,
 };
 use serde_json::Value;
 
@@ -44,6 +44,7 @@ use self::command::NotStarted;
 use self::descendants::{Descendants, OtherChildren};
 use self::job::JobState;
 use self::lease::StopTimes;
+use self::release::Release;
 use self::signals::Signals;
 use self::supervision::{Ended, Supervision};
 use self::system::SignalMask;
@@ -55,11 +56,6 @@ use crate::api;
 use crate::output::exit::{self, BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, UNREACHABLE, deadlock, note};
 use crate::output::{duration, outage, print};
 use crate::process::runtime;
-
-/// How long the release at the end may take. The lease runs out by itself otherwise.
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout if the lease is about to expire anyway.
-const LATE_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// What to acquire before the command runs.
 enum Target {
@@ -147,9 +143,9 @@ fn run_on_this_thread(
 ) -> Result<Outcome, Failure> {
     let other_children = OtherChildren::at_startup();
     let wait = resolve_wait(args.wait, args.no_wait, matches)?;
-    let mask = SignalMask::block(libc::SIGTTOU); // To handle the terminal from the background.
+    let mask = SignalMask::block(&[libc::SIGTTOU]); // To handle the terminal from the background.
     runtime::for_client()?.block_on(async {
-        let mut signals = Signals::new()?;
+        let mut signals = Signals::new(args.recipients())?;
         let client = api::client(&args.client)?;
         let mut stopped_by = None;
         let stop = async { stopped_by = Some(signals.next_fatal().await) };
@@ -323,11 +319,8 @@ async fn under_lock(
     is_once: bool,
 ) -> Result<ExitCode, Failure> {
     let ended = supervise(args, client, &guard, signals, mask, other_children).await;
-    let is_late = ended.as_ref().is_ok_and(|ended| ended.lost);
-    // A failed run does not count, so another machine may retry it.
-    let is_done = is_once && ended.as_ref().is_ok_and(|ended| !ended.lost && ended.status.success());
-    let loss = release(&mut guard, is_late, is_done).await;
-    let Ended { status, lost } = ended?;
+    let loss = Release::after(ended.as_ref().ok(), is_once).send(client, &mut guard).await;
+    let Ended { status, lost, .. } = ended?;
     if lost || loss.is_some() {
         return Ok(ExitCode::from(LOST));
     }
@@ -377,37 +370,6 @@ async fn supervise(
             Err(Failure::new(LOST, lost_before_start(&args.name, LossReason::Deadline)))
         }
         Err(NotStarted::Failed(failure)) => Err(failure),
-    }
-}
-
-/// Releases the lock. Returns the reason if it turns out to be lost.
-async fn release(guard: &mut Guard, is_late: bool, is_done: bool) -> Option<LossReason> {
-    let was_held = guard.is_held();
-    let patience = if is_late { LATE_RELEASE_TIMEOUT } else { RELEASE_TIMEOUT };
-    let released = async {
-        match is_done {
-            true => guard.release_done().await,
-            false => guard.release().await,
-        }
-    };
-    match tokio::time::timeout(patience, released).await {
-        Ok(Ok(())) => None,
-        // The command ended in time, so a late release does not matter.
-        Ok(Err(ReleaseError::Lost(LossReason::Deadline | LossReason::MaxHold))) if !is_done => None,
-        Ok(Err(ReleaseError::Lost(reason))) => {
-            if was_held {
-                note(&format!("the lock was lost while the command ran ({reason})"));
-            }
-            Some(reason)
-        }
-        Ok(Err(error)) => {
-            note(&format!("{error}; the lock stays held until its lease expires"));
-            None
-        }
-        Err(_) => {
-            note("the release was not confirmed in time; the lock may stay held until its lease expires");
-            None
-        }
     }
 }
 

@@ -7,6 +7,7 @@ mod background_processes;
 mod certificate_cases;
 mod check;
 mod commands;
+mod completion;
 mod connections;
 mod credentials;
 mod ctrl_c;

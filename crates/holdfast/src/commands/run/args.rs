@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::FalseyValueParser;
 
+use super::job::Recipients;
 use crate::api::ClientArgs;
 use crate::commands::locks::options::{HoldOptionArgs, ShareArgs};
 use crate::output::duration;
@@ -102,6 +103,11 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
+    /// Which processes get the signals that this process receives.
+    pub(super) fn recipients(&self) -> Recipients {
+        if self.signal_main_only { Recipients::MainProcess } else { Recipients::Group }
+    }
+
     /// Rejects a name after `--`, unless it begins with a dash or a second `--` follows. `words` is the whole command line.
     ///
     /// With an unset variable, `lock $NAME -- nice ./job` would otherwise run the job under the lock `nice`.

@@ -4,7 +4,6 @@
 //! SIGINT. Neither would happen here: the terminal may signal only the command's group, and this process handles the
 //! signal in order to release the lock.
 
-use std::ffi::{c_int, c_void};
 use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::SeqCst;
 
@@ -17,14 +16,10 @@ const KILLED_COMMAND: u8 = 4;
 
 static SEEN: AtomicU8 = AtomicU8::new(0);
 
-/// Starts recording who sends SIGINT. Call it before tokio installs its handler, which then also calls this one.
-pub(crate) fn record_senders() {
-    extern "C" fn record(_: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
-        // SAFETY: the system passes a valid pointer to a handler that was installed with SA_SIGINFO.
-        let is_from_terminal = unsafe { info.as_ref() }.is_some_and(holdfast_os::is_from_terminal);
-        SEEN.fetch_or(if is_from_terminal { FROM_TERMINAL } else { FROM_PROCESS }, SeqCst);
-    }
-    system::set_handler(libc::SIGINT, record);
+/// Records who sent a SIGINT. It is async-signal-safe.
+pub(crate) fn record_sender(info: Option<&libc::siginfo_t>) {
+    let is_from_terminal = info.is_some_and(holdfast_os::is_from_terminal);
+    SEEN.fetch_or(if is_from_terminal { FROM_TERMINAL } else { FROM_PROCESS }, SeqCst);
 }
 
 /// Records that the command had the terminal and died of a SIGINT that this process did not forward.

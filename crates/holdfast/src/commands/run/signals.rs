@@ -1,12 +1,15 @@
 //! The signals that reach the program while it runs a command.
 
-use std::ffi::c_int;
+use std::ffi::{c_int, c_void};
 use std::future::poll_fn;
+use std::sync::atomic::AtomicI32;
+use std::sync::atomic::Ordering::SeqCst;
 use std::task::Poll;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::ctrl_c;
+use super::job::Recipients;
 use super::system::{self, SignalMask, Stopping, is_ignored};
 use crate::output::exit::Failure;
 
@@ -32,9 +35,27 @@ const FATAL: [c_int; 15] = [
 /// Forwarded signals that do not end a process.
 const HARMLESS: [c_int; 5] = [libc::SIGWINCH, libc::SIGCONT, libc::SIGTSTP, libc::SIGTTIN, libc::SIGURG];
 
-/// Whether a signal requests termination.
-pub(crate) fn is_termination(number: c_int) -> bool {
-    [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT].contains(&number)
+const TERMINATION: [c_int; 4] = [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT];
+
+/// The number of the last termination signal, or 0.
+static LAST_TERMINATION: AtomicI32 = AtomicI32::new(0);
+
+/// Whether a signal requests termination. A service that manages its own children takes SIGHUP as a request to reload.
+pub(crate) fn is_termination(number: c_int, recipients: Recipients) -> bool {
+    TERMINATION.contains(&number) && (number, recipients) != (libc::SIGHUP, Recipients::MainProcess)
+}
+
+/// The last termination signal that this process has received, even if [`Signals`] has not returned it yet.
+pub(crate) fn received_termination() -> Option<c_int> {
+    Some(LAST_TERMINATION.load(SeqCst)).filter(|number| *number != 0)
+}
+
+extern "C" fn record_termination(number: c_int, info: *mut libc::siginfo_t, _: *mut c_void) {
+    LAST_TERMINATION.store(number, SeqCst);
+    if number == libc::SIGINT {
+        // SAFETY: the system passes a valid pointer to a handler that was installed with SA_SIGINFO.
+        ctrl_c::record_sender(unsafe { info.as_ref() });
+    }
 }
 
 /// Whether a forwarded signal ends a process that does not handle it.
@@ -50,13 +71,18 @@ pub(crate) struct Signals {
 
 impl Signals {
     /// Installs the handlers, inside a runtime. SIGHUP stays ignored under `nohup`.
-    pub(crate) fn new() -> Result<Self, Failure> {
+    pub(crate) fn new(recipients: Recipients) -> Result<Self, Failure> {
         let wanted = FATAL.into_iter().chain(holdfast_os::extra_fatal_signals()).chain(HARMLESS);
         let wanted = wanted.filter(|number| *number != libc::SIGHUP || !is_ignored(libc::SIGHUP));
-        // A SIGINT between the two handlers would be recorded, but never acted on.
-        let mask = SignalMask::block(libc::SIGINT);
-        ctrl_c::record_senders();
-        let streams = wanted.map(|number| Ok((number, take(number)?))).collect::<Result<_, Failure>>();
+        // A signal between the two handlers would be recorded, but never acted on.
+        let mask = SignalMask::block(&TERMINATION);
+        let install = |number| {
+            if is_termination(number, recipients) {
+                system::set_handler(number, record_termination); // tokio's handler calls the one that it replaces.
+            }
+            Ok((number, take(number)?))
+        };
+        let streams = wanted.map(install).collect::<Result<_, Failure>>();
         mask.restore();
         Ok(Self { streams: streams?, children: take(libc::SIGCHLD)? })
     }

@@ -21,7 +21,7 @@ use super::ctrl_c;
 use super::job::{Job, Recipients};
 use super::job_control::{JobControl, OnSigcont};
 use super::lease::StopTimes;
-use super::signals::{Signals, is_fatal, is_termination};
+use super::signals::{Signals, is_fatal, is_termination, received_termination};
 use super::stop_report::{StopReport, list_processes, report_late_daemons};
 use super::survivors::{OF_ANOTHER_USER, Survivors};
 use super::system::{self, Change, Delivery};
@@ -48,6 +48,8 @@ pub(crate) struct Ended {
     pub(crate) status: ExitStatus,
     /// The job was stopped because the lock was about to be lost, or was.
     pub(crate) lost: bool,
+    /// A termination signal that arrived before the command exited. The command may have left its work unfinished.
+    pub(crate) interrupted_by: Option<c_int>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,7 +59,8 @@ enum Phase {
     /// The command has exited with 0, and the rest of its group may finish undisturbed.
     Draining { until: Moment },
     /// The command has exited with an error, and a logger in its group may still have to write the message. Processes
-    /// outside the group remain part of the job.
+    /// outside the group remain part of the job. A command that exits before a termination signal could be forwarded
+    /// also comes here, until that signal is handled.
     Flushing { until: Moment },
     /// The job has had its graceful signal. Processes outside the group get theirs when they are adopted.
     Stopping { cause: Cause, kill_at: Moment },
@@ -123,6 +126,8 @@ pub(crate) struct Supervision<'a> {
     phase: Phase,
     /// The command's exit status. Other processes of the job may still run.
     status: Option<ExitStatus>,
+    /// See [`Ended::interrupted_by`].
+    interrupted_by: Option<c_int>,
     /// The deadline before which the command should have been stopped, and could not be.
     unstoppable: Option<Moment>,
 }
@@ -141,13 +146,14 @@ impl<'a> Supervision<'a> {
             guard,
             clock,
             kill_after: args.kill_after,
-            recipients: if args.signal_main_only { Recipients::MainProcess } else { Recipients::Group },
+            recipients: args.recipients(),
             watchdog,
             job_control: JobControl::new(job.main, terminal),
             stop_report: StopReport::default(),
             survivors: Survivors::default(),
             phase: Phase::Running,
             status: None,
+            interrupted_by: None,
             unstoppable: None,
         }
     }
@@ -207,7 +213,7 @@ impl<'a> Supervision<'a> {
             watchdog.dismiss();
         }
         report_late_daemons(self.job);
-        Ended { status, lost }
+        Ended { status, lost, interrupted_by: self.interrupted_by }
     }
 
     /// Handles the exits and stops of the command and of adopted orphans. Returns whether a child has exited.
@@ -223,6 +229,7 @@ impl<'a> Supervision<'a> {
                 Change::Ended(status) => {
                     self.job.mark_main_reaped();
                     self.status = Some(status);
+                    self.interrupted_by = received_termination();
                 }
                 Change::Stopped(signal) if self.job_control.handle_stop(signal) => self.resume(),
                 Change::Stopped(_) => {}
@@ -244,8 +251,12 @@ impl<'a> Supervision<'a> {
         }
     }
 
+    fn is_success(&self) -> bool {
+        self.status.is_some_and(|status| status.success())
+    }
+
     fn drain_after_success(&mut self, now: Moment) {
-        if self.phase == Phase::Running && self.status.is_some_and(|status| status.success()) {
+        if self.phase == Phase::Running && self.is_success() && self.interrupted_by.is_none() {
             self.job.mark_succeeded();
             // A shell's background processes ignore SIGINT, so Ctrl-C has to reach this process to end the wait.
             self.job_control.take_terminal();
@@ -344,8 +355,7 @@ impl<'a> Supervision<'a> {
         if self.phase.is_waiting_for_group() {
             let leftovers = list_processes(self.job);
             self.job.terminate();
-            let outcome =
-                if matches!(self.phase, Phase::Draining { .. }) { "succeeded, but" } else { "failed, and" };
+            let outcome = if self.is_success() { "succeeded, but" } else { "failed, and" };
             note(&format!("the command {outcome} {why}: stopping {leftovers}"));
         }
         self.phase = self.phase.stopping(Cause::Leftovers, kill_at);
@@ -398,7 +408,6 @@ impl<'a> Supervision<'a> {
     }
 
     fn handle_signal(&mut self, number: c_int) {
-        let is_reload = number == libc::SIGHUP && self.recipients == Recipients::MainProcess;
         let kill_at = self.clock.now().after(self.kill_after);
         match number {
             libc::SIGCONT => match self.job_control.handle_sigcont() {
@@ -410,7 +419,7 @@ impl<'a> Supervision<'a> {
             libc::SIGTSTP if self.status.is_some() => {}
             // Ctrl-Z also suspends the renewals, so it must reach more than the main process.
             libc::SIGTSTP => self.forward(number, |job| job.signal(Recipients::Group, number)),
-            _ if !is_termination(number) || is_reload => {
+            _ if !is_termination(number, self.recipients) => {
                 if is_fatal(number) {
                     self.job.prepare_further_signal();
                 }

@@ -210,14 +210,16 @@ pub(crate) fn is_ignored(signal: c_int) -> bool {
 pub(crate) struct SignalMask(libc::sigset_t);
 
 impl SignalMask {
-    /// Blocks one signal in this thread, and returns the mask from before.
-    pub(crate) fn block(signal: c_int) -> Self {
+    /// Blocks signals in this thread, and returns the mask from before.
+    pub(crate) fn block(signals: &[c_int]) -> Self {
         // SAFETY: all-zero signal sets are valid values of this plain structure.
         let (mut set, mut before): (libc::sigset_t, libc::sigset_t) = unsafe { std::mem::zeroed() };
-        // SAFETY: the pointers are to signal sets of our own, and the signal exists.
+        // SAFETY: the pointers are to signal sets of our own, and the signals exist.
         unsafe {
             libc::sigemptyset(&raw mut set);
-            libc::sigaddset(&raw mut set, signal);
+            for signal in signals {
+                libc::sigaddset(&raw mut set, *signal);
+            }
             libc::pthread_sigmask(libc::SIG_BLOCK, &raw const set, &raw mut before);
         }
         Self(before)
