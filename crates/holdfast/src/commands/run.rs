@@ -319,7 +319,7 @@ async fn under_lock(
     is_once: bool,
 ) -> Result<ExitCode, Failure> {
     let ended = supervise(args, client, &guard, signals, mask, other_children).await;
-    let loss = Release::after(ended.as_ref().ok(), is_once).send(client, &mut guard).await;
+    let loss = Release::after(ended.as_ref().ok(), is_once).send(client, &mut guard, signals).await;
     let Ended { status, lost, .. } = ended?;
     if lost || loss.is_some() {
         return Ok(ExitCode::from(LOST));

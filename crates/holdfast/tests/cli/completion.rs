@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::fake::{Reply, agree};
+use crate::fake::{Reply, agree, problem};
 use crate::jobs::Jobs;
 use crate::processes::{signal, state, status, until, until_gone};
 
@@ -84,4 +84,76 @@ async fn a_job_that_finishes_despite_the_signal_can_complete_the_run_itself() {
     let child = jobs.lock(&ONCE, &script).spawn().unwrap();
     assert_eq!((jobs.terminate(child).await, releases(&jobs)), (0, vec![true, false]));
     assert!(!jobs.stderr().contains("holdfast:"), "{}", jobs.stderr());
+}
+
+/// A cluster that grants and renews the lock, but gives this reply to every release.
+async fn releasing_with(reply: Reply, ttl_ms: u64) -> Jobs {
+    let jobs = Jobs::new().await;
+    jobs.fake.now(move |seen| if seen.action == "release" { reply.clone() } else { agree(seen, ttl_ms) });
+    jobs
+}
+
+/// The cases run concurrently, because most of them have to outlast the 5 s of an ordinary release.
+#[tokio::test]
+async fn a_release_that_completes_a_run_is_retried_until_the_deadline_or_a_signal() {
+    const MAY_REPEAT: &str = "the job may run again";
+    let is_retrying = async |jobs: &Jobs| {
+        until("the notice", || jobs.stderr().contains("retrying").then_some(())).await;
+    };
+    let recovers = async |reply: Reply| {
+        let jobs = releasing_with(reply, 60_000).await;
+        let options = ["--once", "1h", "--quiet", "--timeout", "2s", "--signal-main-only"];
+        let child = jobs.lock(&options, "trap '' HUP; kill -HUP $PPID").spawn().unwrap();
+        is_retrying(&jobs).await;
+        let first = jobs.fake.seen("release")[0].at;
+        until("a late retry", || {
+            (jobs.fake.seen("release").pop().unwrap().at - first).as_secs().checked_sub(6)
+        })
+        .await;
+        jobs.fake.now(|seen| agree(seen, 60_000));
+        assert_eq!(status(child).await, 0);
+        assert!(
+            !releases(&jobs).contains(&false) && !jobs.stderr().contains(MAY_REPEAT),
+            "{}",
+            jobs.stderr()
+        );
+    };
+    let reaches_the_deadline = async |timeout: &str| {
+        let jobs = releasing_with(problem(503, "no_leader"), 4_000).await;
+        let child =
+            jobs.lock(&["--once", "1h", "--ttl", "4s", "--timeout", timeout], "true").spawn().unwrap();
+        assert_eq!(status(child).await, 0);
+        assert!(!releases(&jobs).contains(&false) && jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
+    };
+    let is_signalled = async {
+        let jobs = releasing_with(Reply::Hang, 60_000).await;
+        let child = jobs.lock(&ONCE, "echo $$ > @pid").spawn().unwrap();
+        is_retrying(&jobs).await;
+        assert_eq!(jobs.terminate(child).await, 0);
+        assert!(jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
+    };
+    let has_failed = async {
+        let jobs = releasing_with(Reply::Hang, 60_000).await;
+        assert_eq!(status(jobs.lock(&ONCE, "exit 3").spawn().unwrap()).await, 3);
+        assert!(!jobs.stderr().contains("retrying"), "{}", jobs.stderr());
+    };
+    tokio::join!(
+        recovers(problem(503, "no_leader")),
+        recovers(Reply::Body(404, "<html>".into())),
+        reaches_the_deadline("2s"),
+        reaches_the_deadline("10s"),
+        is_signalled,
+        has_failed,
+    );
+}
+
+#[tokio::test]
+async fn a_rejected_release_is_not_retried() {
+    for (reply, expected) in [(problem(403, "forbidden"), 0), (problem(409, "lease_forced"), 76)] {
+        let jobs = releasing_with(reply, 60_000).await;
+        assert_eq!(
+            (status(jobs.lock(&ONCE, "true").spawn().unwrap()).await, releases(&jobs)),
+            (expected, vec![true])
+        );
+    }
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use holdfast_client::api::AttemptState;
 use holdfast_client::{Client, Guard, LossReason, ReleaseError};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
+use super::signals::Signals;
 use super::supervision::Ended;
 use crate::output::exit::note;
 
@@ -16,6 +17,12 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const LATE_TIMEOUT: Duration = Duration::from_millis(500);
 /// How much of [`TIMEOUT`] may go into asking whether the job has released the lock itself.
 const LOOK_UP_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// The longest retry of a release that completes a run. The cluster remembers a released token for 75 s, so within this time a
+/// retry after a lost response still succeeds.
+const DONE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// A leader election is over long before the retries are reported.
+const NOTICE_AFTER: Duration = Duration::from_secs(3);
 
 /// The kind of release that a job's end calls for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,31 +50,87 @@ impl Release {
     }
 
     /// Releases the lock. Returns the reason if it turns out to be lost.
-    pub(super) async fn send(self, client: &Client, guard: &mut Guard) -> Option<LossReason> {
+    pub(super) async fn send(
+        self,
+        client: &Client,
+        guard: &mut Guard,
+        signals: &mut Signals,
+    ) -> Option<LossReason> {
         let was_held = guard.is_held();
         let released = match self {
             Self::Plain => timeout(TIMEOUT, guard.release()).await.ok(),
             Self::Late => timeout(LATE_TIMEOUT, guard.release()).await.ok(),
             Self::Interrupted(signal) => timeout(TIMEOUT, leave_incomplete(client, guard, signal)).await.ok(),
-            Self::Done => timeout(TIMEOUT, guard.release_done()).await.ok(),
+            Self::Done => complete(client, guard, signals).await,
         };
-        match released {
-            Some(Ok(())) => {}
-            // The command ended in time, so a late release does not matter.
-            Some(Err(ReleaseError::Lost(LossReason::Deadline | LossReason::MaxHold)))
-                if self != Self::Done => {}
+        let problem = match released {
+            Some(Ok(())) => return None,
+            // The command ended in time, so a late release only matters if it had a run to complete.
+            Some(Err(ReleaseError::Lost(LossReason::Deadline | LossReason::MaxHold))) => match self {
+                Self::Done => "the release was not confirmed before the end of the lease".into(),
+                Self::Plain | Self::Late | Self::Interrupted(_) => return None,
+            },
             Some(Err(ReleaseError::Lost(reason))) => {
                 if was_held {
                     note(&format!("the lock was lost while the command ran ({reason})"));
                 }
                 return Some(reason);
             }
-            Some(Err(error)) => note(&format!("{error}; the lock stays held until its lease expires")),
+            Some(Err(error)) => format!("{error}; the lock stays held until its lease expires"),
             None => {
-                note("the release was not confirmed in time; the lock may stay held until its lease expires")
+                "the release was not confirmed in time; the lock may stay held until its lease expires".into()
             }
-        }
+        };
+        let effect =
+            if self == Self::Done { ". The command succeeded, but the job may run again" } else { "" };
+        note(&format!("{problem}{effect}"));
         None
+    }
+}
+
+/// Completes the run, and retries for as long as the lease lasts. Returns `None` if it gives up during a request.
+async fn complete(
+    client: &Client,
+    guard: &mut Guard,
+    signals: &mut Signals,
+) -> Option<Result<(), ReleaseError>> {
+    let (clock, start) = (client.clock(), client.clock().now());
+    let until = guard.deadline().unwrap_or(start).min(start.after(DONE_TIMEOUT_MAX));
+    let give_up = async {
+        // A failover extends the lease, so even a release after the local deadline can still complete the run.
+        sleep(TIMEOUT).await;
+        tokio::select! {
+            () = clock.sleep_until(until) => {}
+            () = signals.until_termination() => {}
+        }
+    };
+    let notice = async {
+        sleep(NOTICE_AFTER).await;
+        note(
+            "the command succeeded, but the cluster does not respond; retrying the release that completes the run",
+        );
+        std::future::pending().await
+    };
+    tokio::select! {
+        biased;
+        released = retry_release_done(guard) => Some(released),
+        () = give_up => None,
+        never = notice => never,
+    }
+}
+
+async fn retry_release_done(guard: &mut Guard) -> Result<(), ReleaseError> {
+    loop {
+        let released = guard.release_done().await;
+        // A proxy without backends may send an error page of its own.
+        if !matches!(released, Err(ReleaseError::Unanswered(_) | ReleaseError::Protocol(_))) {
+            return released;
+        }
+        sleep(RETRY_PAUSE).await;
+        // After the deadline, the guard would send a release that leaves the run incomplete.
+        if !guard.is_held() {
+            return released;
+        }
     }
 }
 

@@ -105,6 +105,13 @@ impl Signals {
         }
     }
 
+    /// Returns once a termination signal has arrived, now or earlier. It discards all other signals.
+    pub(crate) async fn until_termination(&mut self) {
+        while received_termination().is_none() {
+            self.next().await;
+        }
+    }
+
     /// The next signal to forward, or `None` for SIGCHLD.
     pub(crate) async fn next_or_child(&mut self) -> Option<c_int> {
         tokio::select! {
