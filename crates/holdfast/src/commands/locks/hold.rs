@@ -24,7 +24,7 @@ pub(crate) struct AcquireArgs {
     ttl: Option<Duration>,
     #[command(flatten)]
     wait: WaitArgs,
-    /// A public label, shown in listings; default `anonymous`
+    /// A public label, shown in listings; default `anonymous`, even in a session that has an owner
     #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
     owner: Option<String>,
     /// The attempt's secret token; random by default. The environment variable is ignored under `holdfast lock`

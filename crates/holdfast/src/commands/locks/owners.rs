@@ -26,7 +26,8 @@ pub(crate) struct ForceReleaseAllArgs {
     /// List the affected holds and waits without changing them, and show which holds are still being renewed
     #[arg(long, env = "HOLDFAST_DRY_RUN", value_parser = FalseyValueParser::new())]
     dry_run: bool,
-    /// Only holds up to this fence, as --dry-run shows it; default: the holds that exist now
+    /// Only holds up to this fence, as --dry-run shows it; default: the holds that exist now. All of the owner's waits are
+    /// cancelled, including newer ones
     #[arg(long, env = "HOLDFAST_MAX_FENCE", value_name = "N")]
     max_fence: Option<u64>,
     /// Only names with this prefix

@@ -54,7 +54,8 @@ pub(crate) struct OpenSessionArgs {
 /// The secret of a session.
 #[derive(Debug, Args)]
 pub(crate) struct SessionTokenArgs {
-    /// The session's secret token; `open` generates one by default. Use the environment variable to hide it from `ps`
+    /// The session's secret token; use the environment variable to hide it from `ps`. `open` generates one by default, but
+    /// with the token of an open session, even an inherited one, it returns that session
     #[arg(
         long,
         visible_alias = "token",
