@@ -84,11 +84,17 @@ async fn the_scheduled_job_of_the_page_runs_once() {
 #[tokio::test]
 async fn the_script_of_the_page_locks_itself() {
     let cluster = Cluster::start(1).await;
-    let script = block_of("docs/guide/jobs.md", "sh", "HOLDFAST_LOCK");
-    let lines = format!(
-        "cat >deploy <<'END'\n{script}\nholdfast check-fence deploy $HOLDFAST_FENCE >&2\nEND\nsh deploy 'a b'"
-    );
-    terminal_of(&cluster).run(&lines, "deploying a b\n").unwrap();
+    let mut terminal = terminal_of(&cluster);
+    let script = block_of("docs/guide/jobs.md", "sh", "#!/bin/sh");
+    let check = "holdfast check-fence deploy $HOLDFAST_FENCE >&2 && echo locked";
+    let lines = format!("cat >deploy <<'END'\n{script}\n{check}\nEND\nsh deploy 'a b'");
+    terminal.run(&lines, "deploying a b\nlocked\n").unwrap();
+
+    // A daemon keeps the variables of an earlier run, whose lock has been released.
+    terminal.run("echo 'export -p >inherited' >>deploy; sh deploy first", "").unwrap();
+    terminal.run("(. ./inherited; sh deploy again)", "deploying again\nlocked\n").unwrap();
+
+    terminal.run("holdfast lock deploy -- sh deploy nested || echo status$?", "status75\n").unwrap();
 }
 
 #[tokio::test]
