@@ -11,8 +11,7 @@ public final class AlreadyDoneException extends HoldfastException {
 
     /** Creates the exception, for example for a mock in a test. */
     public AlreadyDoneException(String name, String owner, Duration nextIn) {
-        super("\"%s\" was already completed by \"%s\". The next run may start in %s."
-                .formatted(name, owner, Limits.show(nextIn)));
+        super("\"%s\" was already completed by \"%s\"".formatted(name, owner) + describe(nextIn));
         this.owner = owner;
         this.nextIn = nextIn;
     }
@@ -22,8 +21,17 @@ public final class AlreadyDoneException extends HoldfastException {
         return owner;
     }
 
-    /** Returns the time until the next run may start. */
+    /**
+     * Returns the time until the next run may start. It is zero if the call waited for a run that outlasted its
+     * interval.
+     */
     public Duration nextIn() {
         return nextIn;
+    }
+
+    private static String describe(Duration nextIn) {
+        return nextIn.isZero()
+                ? ", and the next run is already due."
+                : ". The next run may start in " + Limits.show(nextIn) + ".";
     }
 }

@@ -1,5 +1,6 @@
 package holdfast.client;
 
+import static holdfast.testbed.Waiting.inThread;
 import static java.time.Duration.ofHours;
 import static java.time.Duration.ofMillis;
 import static java.time.Duration.ofMinutes;
@@ -35,6 +36,29 @@ class InMemoryClusterTest extends Contract {
         assertThat(locks.runOnce(name, ofHours(1), Hold::check)).isTrue();
         assertThatThrownBy(limited::check).hasMessageContaining("maximum hold");
         renewed.verify();
+    }
+
+    @Test
+    void aSlowRunDismissesOnlyTheRunsThatWaitedDuringItsPeriod() throws Exception {
+        LockOptions hourly = PLAIN.oncePer(ofHours(1)).maxWait(ofHours(1));
+        Hold slow = locks.lock(name, hourly.owner("bob"));
+        var standby = inThread(() -> others.runOnce(name, hourly, Hold::check));
+        var waiter = inThread(() -> others.withLock(name, hourly, Hold::fence));
+        var plain = inThread(() -> others.withLock(name, PLAIN, Hold::fence));
+        awaitQueue(3);
+        cluster.advance(ofHours(1));
+        var nextTick = inThread(() -> others.runOnce(name, hourly, Hold::check));
+        awaitQueue(4);
+        slow.complete();
+        slow.close();
+        assertThatThrownBy(waiter::get).cause().isInstanceOfSatisfying(AlreadyDoneException.class, e -> {
+            assertThat(e.owner()).isEqualTo("bob");
+            assertThat(e.nextIn()).isZero();
+            assertThat(e).hasMessageEndingWith("the next run is already due.");
+        });
+        assertThat(standby.get()).isFalse();
+        assertThat(plain.get()).isGreaterThan(slow.fence());
+        assertThat(nextTick.get()).isTrue();
     }
 
     @Test

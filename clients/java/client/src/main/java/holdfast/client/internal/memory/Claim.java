@@ -16,6 +16,7 @@ final class Claim {
     Object value;
     long ttlMs;
     long fence;
+    long arrivedAt;
     long grantedAt;
     long expiresAtRealTime;
     List<Integer> slots = List.of();

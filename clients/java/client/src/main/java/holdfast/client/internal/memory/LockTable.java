@@ -83,6 +83,7 @@ final class LockTable {
                 throw new Rejection("limit_conflict");
             }
         }
+        wanted.forEach(it -> it.arrivedAt = now());
         claims.addAll(wanted);
         update();
         wanted.stream().filter(it -> claims.contains(it) && isQueued(it)).forEach(it -> emit("queued", it, ""));
@@ -159,18 +160,21 @@ final class LockTable {
         }
     }
 
+    /** Dismisses a claim that arrived before the end of the completed run's period, even if that end has passed. */
     private boolean refuseIfDone(Claim claim) {
         Claim run = completedRuns.get(claim.name);
         if (run == null || !claim.request.has("once")) {
             return false;
         }
-        long nextInMs = run.grantedAt + run.request.object("once").number("period_ms") - now();
-        if (nextInMs > 0) {
-            claims.remove(claim);
-            endingsByToken.put(
-                    claim.token(), new Rejection("already_done", Map.of("owner", run.owner(), "next_in_ms", nextInMs)));
+        long periodEnd = run.grantedAt + run.request.object("once").number("period_ms");
+        if (claim.arrivedAt >= periodEnd) {
+            return false;
         }
-        return nextInMs > 0;
+        long nextInMs = Math.max(periodEnd - now(), 0);
+        claims.remove(claim);
+        endingsByToken.put(
+                claim.token(), new Rejection("already_done", Map.of("owner", run.owner(), "next_in_ms", nextInMs)));
+        return true;
     }
 
     private boolean isGrantable(Claim claim) {
