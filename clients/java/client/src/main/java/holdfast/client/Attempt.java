@@ -35,8 +35,6 @@ final class Attempt {
     private static final long PROBE_INTERVAL_MS = 2000;
     /** How long after the end of a wait the response may take. */
     private static final long GRACE_MS = 2000;
-    /** After it has reached the cluster once, an unlimited wait tolerates an outage of this many timeouts. */
-    private static final int OUTAGE_TIMEOUTS = 6;
 
     private final Leases leases;
     private final Cluster cluster;
@@ -277,7 +275,7 @@ final class Attempt {
             }
             return false;
         }
-        return now >= outageBegan + cluster.timeoutMs() * (hadContact ? OUTAGE_TIMEOUTS : 1);
+        return now >= outageBegan + (hadContact ? cluster.outageMaxMs() : cluster.timeoutMs());
     }
 
     private Lease begin(Outcome.Success grant) throws InterruptedException {

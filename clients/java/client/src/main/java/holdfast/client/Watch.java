@@ -49,7 +49,7 @@ public final class Watch implements AutoCloseable {
         watch.scheduler.always(watch.closed, watch::disconnect);
         try {
             leases.checkOpen();
-            watch.connect();
+            watch.connect(watch.cluster.timeoutMs());
             return watch;
         } catch (Throwable e) {
             watch.close();
@@ -60,15 +60,21 @@ public final class Watch implements AutoCloseable {
     /**
      * Waits for the next event.
      *
+     * @throws UnreachableException if an outage lasts six times the {@linkplain HoldfastBuilder#timeout client's
+     *     timeout}
      * @throws IllegalStateException if the watch or its client is closed
      */
     public LockEvent take() throws InterruptedException {
-        return next(Scheduler.NEVER).orElseThrow();
+        return next(Scheduler.NEVER, cluster.outageMaxMs()).orElseThrow();
     }
 
-    /** Works like {@link #take}, but returns empty after the timeout. Failing over to another node can take longer. */
+    /**
+     * Works like {@link #take}, but returns empty after the timeout. Failing over to another node can take longer.
+     *
+     * @throws UnreachableException if an outage lasts for the {@linkplain HoldfastBuilder#timeout client's timeout}
+     */
     public Optional<LockEvent> poll(Duration timeout) throws InterruptedException {
-        return next(scheduler.now() + Limits.span("timeout", timeout));
+        return next(scheduler.now() + Limits.span("timeout", timeout), cluster.timeoutMs());
     }
 
     @Override
@@ -76,10 +82,10 @@ public final class Watch implements AutoCloseable {
         closed.complete(true);
     }
 
-    private Optional<LockEvent> next(long deadline) throws InterruptedException {
+    private Optional<LockEvent> next(long deadline, long outageMaxMs) throws InterruptedException {
         while (true) {
             Connection known = connection;
-            Connection current = known != null ? known : connect();
+            Connection current = known != null ? known : connect(outageMaxMs);
             EventBuffer events = current.events();
             CompletableFuture<Boolean> arrival = events.nextArrival();
             long silenceEnd = events.lastHeard() + SILENCE_MAX_MS;
@@ -109,9 +115,9 @@ public final class Watch implements AutoCloseable {
         }
     }
 
-    private Connection connect() throws InterruptedException {
+    private Connection connect(long outageMaxMs) throws InterruptedException {
         var retries = new Retries(cluster);
-        long deadline = scheduler.now() + cluster.timeoutMs();
+        long deadline = scheduler.now() + outageMaxMs;
         while (scheduler.now() < deadline && !retries.isHopeless()) {
             Connection started = start(retries);
             CompletableFuture<OptionalLong> opened = started.events().whenOpened();

@@ -13,6 +13,8 @@ import java.util.function.Predicate;
 
 /** The nodes, and the one that gets the next request. */
 public final class Cluster {
+    private static final int OUTAGE_TIMEOUTS = 6;
+
     private final List<Node> nodes;
     private final AtomicReference<Node> current;
     private final Transport transport;
@@ -36,6 +38,11 @@ public final class Cluster {
 
     public long timeoutMs() {
         return timeoutMs;
+    }
+
+    /** Returns how long an unlimited wait tolerates an outage, after it has reached the cluster once. */
+    public long outageMaxMs() {
+        return timeoutMs * OUTAGE_TIMEOUTS;
     }
 
     public Node current() {
