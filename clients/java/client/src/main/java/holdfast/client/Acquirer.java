@@ -69,7 +69,9 @@ final class Acquirer {
                 .filter(it -> it.leases() == leases && it.isInForce())
                 .toList();
         if (options.waitMs() > 0) {
-            target.names().forEach(name -> refuseWaitForItself(name, options.shareOf(name), current));
+            target.names().stream()
+                    .filter(name -> !options.acceptsAnyLimitOf(name)) // Only the cluster knows how many permits fit.
+                    .forEach(name -> refuseWaitForItself(name, options.shareOf(name), current));
         }
         var attempt =
                 new Attempt(leases, waitLimits, settings.longPollMs(), target, withDefaults(options, current), blocker);

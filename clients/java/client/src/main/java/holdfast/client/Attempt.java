@@ -42,7 +42,6 @@ final class Attempt {
     private final WaitLimits limits;
     private final long longPollMs;
     private final Target target;
-    private final Options options;
     private final Blocker blocker;
     private final long waitEnd;
     private final long deadline;
@@ -50,6 +49,7 @@ final class Attempt {
     private final CompletableFuture<Boolean> cancellation;
     private final List<Exchange> exchanges = new ArrayList<>();
 
+    private Options options;
     private String token = "";
     /** Whether the cluster may have a hold or a wait under the token. */
     private boolean inDoubt;
@@ -158,11 +158,12 @@ final class Attempt {
             inDoubt = outcome instanceof Failure failure
                     ? failure.mayHaveHappened()
                     : outcome instanceof Outcome.Success || call.retries().mayHaveHappened();
-            if (!endedUnseen(outcome)) {
+            if (endedUnseen(outcome)) {
+                inDoubt = false;
+                pause(0);
+            } else if (!adoptCurrentLimit(outcome)) {
                 return outcome;
             }
-            inDoubt = false;
-            pause(0);
         }
     }
 
@@ -176,6 +177,9 @@ final class Attempt {
             if (outcome instanceof Failure && outageBegan >= deadline) {
                 // The node was available until the deadline. Try once more, so the error can report the holder.
                 return tryOnce();
+            }
+            if (scheduler.now() < deadline && adoptCurrentLimit(outcome)) {
+                continue;
             }
             boolean startsOver = endedUnseen(outcome)
                     ? scheduler.now() < deadline
@@ -317,6 +321,22 @@ final class Attempt {
     /** Whether the response with the grant was lost, and the hold has ended since. */
     private static boolean endedUnseen(Outcome outcome) {
         return outcome.code().equals("lease_expired") || outcome.code().equals("lease_released");
+    }
+
+    /** Switches to the limit that a conflict reports, if the options allow it. Returns whether to try again. */
+    private boolean adoptCurrentLimit(Outcome outcome) {
+        if (!(outcome instanceof Outcome.Refusal refusal) || !outcome.code().equals("limit_conflict")) {
+            return false;
+        }
+        Json problem = refusal.problem();
+        String name = problem.has("name") ? problem.text("name") : target.name();
+        Share wanted = options.shareOf(name);
+        int limit = (int) problem.number("limit");
+        if (!options.acceptsAnyLimitOf(name) || limit == wanted.limit() || limit < wanted.permits()) {
+            return false;
+        }
+        options = options.permits(name, wanted.permits(), limit);
+        return true;
     }
 
     private void newToken() {

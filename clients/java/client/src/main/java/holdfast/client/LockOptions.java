@@ -31,13 +31,19 @@ public sealed interface LockOptions permits Options {
     LockOptions shared(String name);
 
     /**
-     * Acquires some of a semaphore's permits. All clients must specify the same limit. {@link Hold#slots} returns the
-     * permit numbers.
+     * Acquires some of a semaphore's permits. All clients must specify the same limit, or {@link #anyLimit}.
+     * {@link Hold#slots} returns the permit numbers.
      */
     LockOptions permits(int permits, int limit);
 
     /** Acquires permits of one of the locks of {@link Holdfast#lockAll}. */
     LockOptions permits(String name, int permits, int limit);
+
+    /**
+     * Accepts a semaphore's current limit if it is in use with another limit than the one in {@code permits}. The call
+     * is still rejected if it needs more permits than the current limit.
+     */
+    LockOptions anyLimit();
 
     /**
      * Sets the owner label, which other clients can see. Deadlock detection treats calls with the same owner as one

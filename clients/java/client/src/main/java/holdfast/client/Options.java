@@ -20,6 +20,7 @@ final class Options implements LockOptions, Renewal.Option {
     private final Map<String, Object> fields = new HashMap<>();
     private final Map<String, Share> sharesByName = new HashMap<>();
     private Share share = Share.EXCLUSIVE;
+    private boolean acceptsAnyLimit;
     private OptionalLong waitMs = OptionalLong.empty();
     private @Nullable Lease session;
     private String pattern = "other";
@@ -59,6 +60,11 @@ final class Options implements LockOptions, Renewal.Option {
     @Override
     public Options permits(String name, int permits, int limit) {
         return copy(it -> it.sharesByName.put(name, Share.EXCLUSIVE.withPermits(permits, limit)));
+    }
+
+    @Override
+    public Options anyLimit() {
+        return copy(it -> it.acceptsAnyLimit = true);
     }
 
     @Override
@@ -130,6 +136,11 @@ final class Options implements LockOptions, Renewal.Option {
         return sharesByName.getOrDefault(name, share);
     }
 
+    /** Whether the call takes permits of this lock, and accepts its current limit. */
+    boolean acceptsAnyLimitOf(String name) {
+        return acceptsAnyLimit && shareOf(name).permits() > 0;
+    }
+
     Set<String> namedLocks() {
         return sharesByName.keySet();
     }
@@ -160,6 +171,7 @@ final class Options implements LockOptions, Renewal.Option {
         copy.fields.putAll(fields);
         copy.sharesByName.putAll(sharesByName);
         copy.share = share;
+        copy.acceptsAnyLimit = acceptsAnyLimit;
         copy.waitMs = waitMs;
         copy.session = session;
         copy.pattern = pattern;

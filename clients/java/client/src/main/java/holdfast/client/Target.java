@@ -65,7 +65,7 @@ record Target(Kind kind, List<String> names) {
                         .containsAll(options.fields().fields().keySet());
         if (kind == Kind.LOCKS && !isPlain) {
             throw new IllegalArgumentException(
-                    "lockAll supports only the options ttl, maxWait, owner, shared, permits and pattern");
+                    "lockAll supports only the options ttl, maxWait, owner, shared, permits, anyLimit and pattern");
         }
         if (kind == Kind.ELECTION
                 && (options.fields().has("metadata") || !options.shareOf(name()).equals(Share.EXCLUSIVE))) {

@@ -51,6 +51,9 @@ public @interface Locked {
      */
     int limit() default 0;
 
+    /** Whether to accept the semaphore's current limit if that differs from {@link #limit}. */
+    boolean anyLimit() default false;
+
     /** Whether to interrupt the method's thread if the lock is lost. */
     boolean interruptOnLoss() default false;
 }

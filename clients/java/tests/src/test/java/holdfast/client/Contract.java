@@ -105,6 +105,44 @@ abstract class Contract {
     }
 
     @Test
+    void anyLimitTakesPermitsUnderTheCurrentLimit() throws Exception {
+        LockOptions any = PLAIN.anyLimit();
+        Hold first = others.lock(name, PLAIN.permits(1, 3));
+        assertThat(locks.tryLock(name, any.permits(2, 9)).orElseThrow().slots()).containsExactly(1, 2);
+        assertThat(locks.tryLock(name, any.permits(1, 9))).isEmpty();
+        var waiter = inThread(() -> locks.lock(name, any.permits(1, 2)));
+        awaitQueue(1);
+        first.close();
+        assertThat(waiter.get().slots()).containsExactly(0);
+    }
+
+    @Test
+    void anyLimitStillConflictsIfThePermitsCanNeverFit() throws Exception {
+        LockOptions any = PLAIN.anyLimit();
+        others.lock(name, PLAIN.permits(1, 3));
+        others.lock(name + "/2");
+        assertThatThrownBy(() -> locks.lock(name, any.permits(4, 9))).hasMessageContaining("limit_conflict");
+        assertThatThrownBy(() -> locks.lock(name, any)).hasMessageContaining("limit_conflict");
+        assertThatThrownBy(() -> locks.lock(name + "/2", any.permits(1, 9))).hasMessageContaining("limit_conflict");
+    }
+
+    @Test
+    void anyLimitAppliesToEachOfSeveralLocks() throws Exception {
+        List<String> names = List.of(name, name + "/2", name + "/3");
+        others.lock(names.get(1), PLAIN.permits(1, 2));
+        others.lock(names.get(2), PLAIN.permits(1, 3));
+        locks.lockAll(names, PLAIN.permits(1, 9).anyLimit()).close();
+    }
+
+    @Test
+    void aNestedCallWithAnyLimitCanUseAHigherCurrentLimit() throws Exception {
+        LockOptions one = PLAIN.permits(1, 1).anyLimit();
+        others.lock(name, PLAIN.permits(1, 3));
+        List<Integer> slots = locks.withLock(name, one, outer -> locks.withLock(name, one, Hold::slots));
+        assertThat(slots).containsExactly(2);
+    }
+
+    @Test
     void losingOneOfSeveralLocksFreesTheRestAtTheClose() throws Exception {
         String second = name + "/2";
         Hold both = locks.lockAll(List.of(name, second), PLAIN.shared(name));

@@ -9,6 +9,7 @@ import holdfast.client.Hold;
 import holdfast.client.Holdfast;
 import holdfast.client.LockBusyException;
 import holdfast.client.LockLostException;
+import holdfast.client.LockOptions;
 import holdfast.testbed.Balancer;
 import holdfast.testbed.Contexts;
 import holdfast.testbed.Nodes;
@@ -105,6 +106,11 @@ class LockedTest {
             return CompletableFuture.completedFuture(Hold.current().slots());
         }
 
+        @Locked(value = "order/#{#id}", limit = 2, anyLimit = true)
+        public List<Integer> slotsUnderAnyLimit(long id) {
+            return Hold.current().slots();
+        }
+
         @Locked(value = "order/#{#id}", interruptOnLoss = true)
         public void hang(long id) throws InterruptedException {
             Hold.current().limitTo(Duration.ZERO);
@@ -169,6 +175,12 @@ class LockedTest {
         }));
         assertThat(isStored()).isTrue();
         assertThat(isHeld()).isFalse();
+    }
+
+    @Test
+    void anyLimitAcceptsTheCurrentLimit() throws Exception {
+        others.lock("order/" + id, LockOptions.defaults().permits(2, 3));
+        withShop(shop -> assertThat(shop.slotsUnderAnyLimit(id)).containsExactly(2));
     }
 
     @Test

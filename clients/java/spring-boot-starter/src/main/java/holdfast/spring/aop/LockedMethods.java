@@ -152,6 +152,9 @@ final class LockedMethods implements BeanPostProcessor, SmartInitializingSinglet
         if (locked.limit() != 0) {
             options = options.permits(1, locked.limit());
         }
+        if (locked.anyLimit()) {
+            options = options.anyLimit();
+        }
         return new LockedMethod(locked, name, options, maxWait);
     }
 

@@ -77,10 +77,11 @@ final class LockTable {
 
     void add(List<Claim> wanted) {
         for (Claim claim : wanted) {
-            if (claims.stream()
-                    .anyMatch(it ->
-                            it.name.equals(claim.name) && it.share.number("limit") != claim.share.number("limit"))) {
-                throw new Rejection("limit_conflict");
+            for (Claim other : find(it -> it.name.equals(claim.name))) {
+                long limit = other.share.number("limit");
+                if (limit != claim.share.number("limit")) {
+                    throw new Rejection("limit_conflict", Map.of("name", claim.name, "limit", limit));
+                }
             }
         }
         wanted.forEach(it -> it.arrivedAt = now());
