@@ -25,21 +25,26 @@ class ManualTest {
       import org.springframework.jdbc.core.JdbcTemplate;
       import org.springframework.scheduling.annotation.Scheduled;
       import org.springframework.transaction.annotation.Transactional;
+      import org.springframework.transaction.support.TransactionTemplate;
 
       @EnableAutoConfiguration
       @EnableSchedulerLock(defaultLockAtMostFor = "1h")
       public class Manual {
+          static Holdfast locks;
           static JdbcTemplate jdbc;
+          static TransactionTemplate transactions;
 
           METHODS
 
           public static void main(String[] args) throws Exception {
               Invoices.main(args);
               try (var context = SpringApplication.run(Manual.class, args)) {
+                  locks = context.getBean(Holdfast.class);
                   jdbc = context.getBean(JdbcTemplate.class);
+                  transactions = context.getBean(TransactionTemplate.class);
                   context.getBean(Manual.class).invoices();
                   context.getBean(Manual.class).ship(7);
-                  var locks = context.getBean(Holdfast.class);
+                  context.getBean(Manual.class).purgeOrders();
                   STATEMENTS
               }
           }
