@@ -16,8 +16,8 @@ from support import BINARY, PATIENCE, PROGRAMS, Clock, Process
 
 
 def pytest_runtest_setup(item):
-    if sysconfig.get_config_var("Py_GIL_DISABLED") and "gevent" in item.name:
-        pytest.skip("gevent has no wheel for Python without the GIL")
+    if sysconfig.get_config_var("Py_GIL_DISABLED") and ("gevent" in item.name or "eventlet" in item.name):
+        pytest.skip("gevent and eventlet do not support Python without the GIL")
 
 
 @pytest.fixture(scope="session", autouse=True)

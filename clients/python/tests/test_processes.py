@@ -1,4 +1,4 @@
-"""Fork, exit, signals and gevent, in processes of their own."""
+"""Fork, exit, signals, gevent and eventlet, in processes of their own."""
 
 import signal
 
@@ -7,6 +7,7 @@ import pytest
 from support import BINARY, HOUR, PATIENCE, SHORT, ending, eventually, has_outlived_its_ttl
 
 GEVENT = "import gevent.monkey; gevent.monkey.patch_all()"
+EVENTLET = "import eventlet; eventlet.monkey_patch()"
 
 
 @pytest.fixture(params=["", GEVENT], ids=["threads", "gevent"])
@@ -119,16 +120,22 @@ def test_gevents_greenlets_exclude_each_other_and_renew(python):
 
 
 @pytest.mark.parametrize(("stop", "status"), [("SystemExit(3)", 3), ("KeyboardInterrupt", -signal.SIGINT)])
-def test_a_signal_handler_that_runs_in_gevents_engine_greenlet_stops_the_process(python, stop, status):
+@pytest.mark.parametrize("patch", [GEVENT, EVENTLET], ids=["gevent", "eventlet"])
+def test_a_signal_handler_that_runs_in_the_engines_greenlet_stops_the_process(python, capfd, patch, stop, status):
     code = f"""
-        import signal
+        import gc, signal, time
         def handler(*_):
             raise {stop}
         signal.signal(signal.SIGTERM, handler)
         locks._source().engine().post(lambda: signal.raise_signal(signal.SIGTERM))
-        gevent.sleep({PATIENCE})
+        try:
+            time.sleep({PATIENCE})
+        finally:
+            time.sleep(0)  # The application cleans up, and the interrupted greenlet is collected meanwhile.
+            gc.collect()
     """
-    assert python(code, first=GEVENT).wait() == status
+    assert python(code, first=patch).wait() == status
+    assert "GreenletExit" not in capfd.readouterr().err
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])

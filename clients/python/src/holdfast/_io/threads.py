@@ -6,6 +6,7 @@ import importlib
 import sys
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any
 
@@ -30,7 +31,8 @@ def _run(function: Callable[[], object]) -> None:
         if greenlet and (main := greenlet.getcurrent().parent) is not None:
             while main.parent is not None:
                 main = main.parent
-            main.throw(stop)
+            with suppress(greenlet.GreenletExit):  # Only the garbage collector resumes this greenlet, to end it.
+                main.throw(stop)
 
 
 def for_background(module: str, name: str) -> Any:
