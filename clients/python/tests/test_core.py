@@ -8,7 +8,9 @@ from random import Random
 
 import pytest
 
-from holdfast import Refused, _core
+from holdfast import Refused, Unreachable, _core
+from holdfast._core import queries
+from holdfast._core.events import EventStream
 from holdfast._core.target import Target
 from holdfast._core.wire import Exchange, Failure, Request
 from player import load_cases
@@ -169,6 +171,70 @@ def test_a_silent_stream_is_opened_again_elsewhere_and_pieces_make_one_event():
     serve(client, 20.5, lambda _: None)
     assert client.outputs == [{"event": "watched", "kind": "left", "seq": 5}]
     assert (client.requests[1].node, client.requests[1].fields()["query"]) == (1, {"since": "5"})
+
+
+def stream_event(_):
+    return {"status": 200, "headers": EVENTS, "text": 'id: 5\nevent: left\ndata: {"seq":5,"name":"a"}\n\n'}
+
+
+def connected_watch():
+    client = begin("watch", prefix="")
+    serve(client, 0.05, stream_event)
+    assert client.outputs
+    return client
+
+
+@pytest.mark.parametrize(("has_connected", "gives_up_after"), [(False, 10), (True, 60)])
+def test_a_watch_that_has_connected_is_as_patient_as_an_endless_wait(has_connected, gives_up_after):
+    client = connected_watch() if has_connected else begin("watch", prefix="")
+    serve(client, gives_up_after - 1, lambda _: CLOSE)
+    assert not client.call.done
+    serve(client, 2, lambda _: CLOSE)
+    assert client.outputs[-1] == {"event": "failed", "error": "unreachable"}
+
+
+def test_a_watch_resumes_after_each_outage_and_ends_at_a_refusal():
+    client = connected_watch()
+    for _ in range(2):
+        serve(client, 50, lambda _: CLOSE)
+        client.outputs.clear()
+        serve(client, 1, stream_event)
+        assert client.outputs[-1]["event"] == "watched"
+    serve(client, 1, lambda _: refuse("forbidden"))
+    assert client.call.done
+
+
+@pytest.mark.parametrize("outage", [None, CLOSE], ids=["silent", "down"])
+def test_closing_a_watch_ends_its_retries_immediately(outage):
+    client = VirtualClient()
+    stream = EventStream(client.core, {"prefix": ""}, None)
+    filling = client.core.spawn(stream.fill())
+    serve(client, 5, lambda _: outage)
+    stream.close()
+    client.poll()
+    assert (filling.done, filling.error, client.core.tasks) == (True, None, {})
+
+
+@pytest.mark.parametrize("failing", ["/v1/elections", "/v1/locks"])
+def test_both_reads_of_an_observer_are_as_patient_as_an_endless_wait(failing):
+    def answer(request):
+        election = {"name": "db", "leader": None, "candidates": [], "candidate_count": 0, "seq": 1}
+        return CLOSE if request.target.startswith(failing) else {"status": 200, "json": election}
+
+    client = VirtualClient()
+    observing = client.core.spawn(queries.next_leader(client.core, "db", None))
+    serve(client, 59, answer)
+    assert not observing.done
+    serve(client, 6, answer)
+    assert isinstance(observing.error, Unreachable)
+
+
+def test_ordinary_reads_give_up_after_one_timeout():
+    client = VirtualClient()
+    reads = [queries.leader(client.core, "db"), queries.get_after(client.core, "db", since=1, wait=0.1)]
+    tasks = [client.core.spawn(read) for read in reads]
+    serve(client, 11, lambda _: CLOSE)
+    assert all(isinstance(task.error, Unreachable) for task in tasks)
 
 
 def test_mutated_responses_raise_only_the_errors_of_the_protocol():

@@ -25,8 +25,6 @@ _RESEND_MARGIN = 10.0
 _OVERLAP = 5.0
 # Extra time after a wait ends, for the node's timeout response to arrive.
 _GRACE = 1.0
-# An unlimited wait survives an outage of this many timeouts if it has reached the cluster before, or is a campaign.
-_TIMEOUTS_AFTER_CONTACT = 6
 _POLL_PAUSE = 0.25
 # Keeps all polls of a client below 200 a second.
 _POLL_PAUSE_PER_WAITER = 0.005
@@ -209,8 +207,8 @@ class Attempt:
             self._failing_since = now
         if self._limit < math.inf:
             return self._limit
-        is_patient = self._had_contact or self._target.kind == "election"
-        return self._failing_since + self._core.config.timeout * (_TIMEOUTS_AFTER_CONTACT if is_patient else 1)
+        config, is_patient = self._core.config, self._had_contact or self._target.kind == "election"
+        return self._failing_since + (config.outage_max if is_patient else config.timeout)
 
     def _explain(self, refusal: Refused) -> HoldfastError:
         target = self._target

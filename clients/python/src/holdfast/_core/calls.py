@@ -38,6 +38,11 @@ class Config:
     enclosing_holds: tuple[Fenced, ...]
     unreachable_note: str = ""
 
+    @property
+    def outage_max(self) -> float:
+        """The outage that an unlimited wait, a watch or an observer survives once it has reached the cluster."""
+        return 6 * self.timeout
+
 
 class Core(Scheduler):
     """The state that all operations of a client share. The transport takes new exchanges from `outbox`."""

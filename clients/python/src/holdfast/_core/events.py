@@ -27,22 +27,25 @@ class EventStream:
         self._seq = since
         self._exchange: Exchange | None = None
         self._heard_at = -math.inf
-        self._closed = False
+        self._has_connected = False
+        self._closed = Signal()
 
     def connect(self) -> Operation[None]:
-        core = self._core
-        retries = Retries(core, core.now + core.config.timeout)
-        while not self._exchange and not self._closed:
-            node = core.node
-            try:
-                yield from self._open(node, retries.next_timeout(), retries.began)
-            except Failure as failure:
-                yield from retries.after(node, failure)
+        """Returns when the stream is connected or closed."""
+        if self._exchange or self._closed.done:
+            return
+        connecting = self._core.spawn(self._open_at_any_node())
+        try:
+            yield Wait(connecting, self._closed)
+        finally:
+            self._core.cancel(connecting)
+        if not self._closed.done:
+            connecting.result()
 
     def fill(self) -> Operation[None]:
         """Returns when `events` is not empty, or the stream is closed."""
         retries = Retries(self._core, math.inf)
-        while not self.events and not self._closed:
+        while not self.events and not self._closed.done:
             yield from self.connect()
             if exchange := self._exchange:
                 try:
@@ -53,7 +56,7 @@ class EventStream:
                     yield from retries.after(exchange.node, failure)
 
     def close(self) -> None:
-        self._closed = True
+        self._closed.fire()
         self._disconnect()
 
     def _disconnect(self) -> None:
@@ -61,17 +64,27 @@ class EventStream:
             self._exchange.fire()
         self._exchange = None
 
+    def _open_at_any_node(self) -> Operation[None]:
+        core = self._core
+        retries = Retries(core, core.now + (core.config.outage_max if self._has_connected else core.config.timeout))
+        while not self._exchange and not self._closed.done:
+            node = core.node
+            try:
+                yield from self._open(node, retries.next_timeout(), retries.began)
+            except Failure as failure:
+                yield from retries.after(node, failure)
+
     def _open(self, node: int, timeout: float, call_began: float) -> Operation[None]:
         path = with_query("/v1/events", **self._selection, since=self._seq)
         exchange, until = self._core.send(node, Request(path, pool="streams"), call_began), self._core.now + timeout
         try:
             yield Wait(exchange, exchange.progress, until=until)
-            if self._closed:
+            if self._closed.done:
                 return
             if exchange.status == 200 and exchange.headers.get("content-type", "").startswith("text/event-stream"):
                 if self._seq is None and (seq := exchange.headers.get("holdfast-seq", "")).isdecimal():
                     self._seq = int(seq)
-                self._exchange = exchange
+                self._exchange, self._has_connected = exchange, True
                 return
             yield Wait(exchange, until=until)
         finally:

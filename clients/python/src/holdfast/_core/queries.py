@@ -19,14 +19,7 @@ def get(core: Core, name: str, *, stale: bool = False) -> Operation[LockInfo]:
 
 def get_after(core: Core, name: str, *, since: int, wait: Duration) -> Operation[LockInfo]:
     """Returns the state of a lock once it changes after the event number `since`, or when `wait` elapses."""
-    until = core.now + seconds("wait", wait)
-    while True:
-        part = min(until - core.now, core.config.long_poll)
-        request = Request(named_path("locks", name, since=since, wait_ms=whole_ms(part)), pool="waits")
-        retries = Retries(core, core.now + 2 * part + core.config.timeout, part + FIRST_TIMEOUT)
-        sent, lock = yield from core.call(request, partial(parse, LockInfo), retries)
-        if core.now < sent + part or core.now >= until:
-            return lock
+    return (yield from _await_change(core, name, since, seconds("wait", wait), core.config.timeout))
 
 
 def list_locks(
@@ -100,11 +93,12 @@ def leader(core: Core, name: str) -> Operation[Leader | None]:
 def next_leader(core: Core, name: str, known: Leader | None) -> Operation[Leader | None]:
     """Waits until the leader or its value differs from the known one."""
     while True:
-        election = yield from get_election(core, name)
+        retries = Retries(core, core.now + core.config.outage_max)
+        _, election = yield from core.call(Request(named_path("elections", name)), partial(parse, Election), retries)
         if _identity(election.leader) != _identity(known):
             return election.leader
         # Keep the wait short, to fail over quickly from an unresponsive node.
-        yield from get_after(core, name, since=election.seq, wait=PROBE_EVERY)
+        yield from _await_change(core, name, election.seq, PROBE_EVERY, core.config.outage_max)
 
 
 def get_session(core: Core, session_id: str) -> Operation[SessionInfo]:
@@ -133,6 +127,17 @@ def field_of(core: Core, request: Request, field: str, model: type[T]) -> Operat
 
 def _read(core: Core, path: str, model: type[T]) -> Operation[T]:
     return (yield from core.call(Request(path), lambda response: parse(model, response)))[1]
+
+
+def _await_change(core: Core, name: str, since: int, wait: float, timeout: float) -> Operation[LockInfo]:
+    until = core.now + wait
+    while True:
+        part = min(until - core.now, core.config.long_poll)
+        request = Request(named_path("locks", name, since=since, wait_ms=whole_ms(part)), pool="waits")
+        retries = Retries(core, core.now + 2 * part + timeout, part + FIRST_TIMEOUT)
+        sent, lock = yield from core.call(request, partial(parse, LockInfo), retries)
+        if core.now < sent + part or core.now >= until:
+            return lock
 
 
 def _action(name: str, action: str, **fields: object) -> Request:
