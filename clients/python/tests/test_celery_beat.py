@@ -1,5 +1,6 @@
-"""`LeaderScheduler` around Celery's own scheduler, when leadership is lost in the middle of a tick."""
+"""`LeaderScheduler` around Celery's own scheduler."""
 
+import logging
 from datetime import timedelta
 
 import pytest
@@ -46,3 +47,15 @@ def test_a_due_run_is_sent_once_although_the_lead_ends_during_its_tick(fake_lock
     beat.close()
     assert not losses
     assert sent == [("hourly", step != "reserve")]
+
+
+def test_a_standby_logs_each_leader_once(fake_locks, monkeypatch, caplog):
+    monkeypatch.setattr("holdfast.celery._TICK_SECONDS_MAX", 0.01)
+    caplog.set_level(logging.INFO, "holdfast.celery")
+    beat = LeaderScheduler(Celery("shop", broker="memory://", set_as_current=False))
+    for owner in ("alice", "bob"):
+        fake_locks.make_busy("celery-beat/shop", owner)
+        beat.tick()
+        beat.tick()
+        fake_locks.make_free("celery-beat/shop")
+    assert caplog.messages == [f"beat is on standby: {it!r} leads 'celery-beat/shop'" for it in ("alice", "bob")]

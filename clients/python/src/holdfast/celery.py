@@ -43,6 +43,7 @@ class LeaderScheduler(Scheduler):
         client = Client(**app.conf.get("holdfast_client") or {})
         self._campaign = client.elect(self._name, ttl=app.conf.get("holdfast_beat_ttl"), wait=_TICK_SECONDS_MAX)
         self._term: tuple[Leadership, Any] | None = None
+        self._logged_fence = 0
         self._cleanup = ExitStack()
 
     def tick(self, *args: Any, **kwargs: Any) -> float:
@@ -55,7 +56,11 @@ class LeaderScheduler(Scheduler):
                 inner._do_sync()
             return min(float(interval or 0), _TICK_SECONDS_MAX)
         except LockBusy as busy:
-            _log.debug("beat is on standby: %s", busy)
+            if busy.holder and busy.holder.fence != self._logged_fence:
+                self._logged_fence = busy.holder.fence
+                _log.info("beat is on standby: %r leads %r", busy.holder.owner, self._name)
+            else:
+                _log.debug("beat is on standby: %s", busy)
             return 0
         except HoldfastError as error:
             _log.warning("beat is not sending tasks and will retry the election: %s", error)
