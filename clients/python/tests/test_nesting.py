@@ -184,7 +184,7 @@ def test_a_reentrant_job_may_call_itself(locks, name):
 
 
 def test_reentry_grants_no_more_than_is_held(locks, name):
-    with locks.lock(name, shared=True), pytest.raises(holdfast.Deadlock):
+    with locks.lock(name, shared=True), pytest.raises(holdfast.Deadlock, match="holds less than"):
         enter(locks.lock(name, reentrant=True, wait=None))
 
 
@@ -212,3 +212,16 @@ async def test_two_tasks_do_not_both_reenter_their_parents_lock(locks, name):
         first, second = await asyncio.gather(enter_async(lock), enter_async(lock), return_exceptions=True)
     assert first == held.fence
     assert isinstance(second, holdfast.LockBusy)
+
+
+@in_loop
+async def test_a_reentrant_wait_is_told_why_it_could_not_reenter(locks, name):
+    lock = locks.aio.lock(name, reentrant=True, wait=None)
+    async with lock:
+        _, second = await asyncio.gather(enter_async(lock), enter_async(lock), return_exceptions=True)
+        assert "another task is inside" in str(second)
+        assert "reentrant=True" not in str(second)
+        early = asyncio.create_task(enter_async(lock))
+        await asyncio.sleep(0)
+        with pytest.raises(holdfast.Deadlock, match="before the block awaited it"):
+            await early

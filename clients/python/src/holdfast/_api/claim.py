@@ -56,11 +56,15 @@ class Claim:
     def is_held(self) -> bool:
         return self.is_open and not self.kept.hold.lease.ending(self.kept.engine.now())
 
+    @property
+    def is_innermost(self) -> bool:
+        """Whether the claim is open, and no other claim has reentered it."""
+        return self.is_open and self.kept.open_claims[-1:] == [self.number]
+
     def reenter(self, target: Target, place: Place, *, is_block: bool) -> Claim | None:
         """Returns a nested claim, or None if there already is one: two tasks must not share their parent's lock."""
         with mutex:
-            is_innermost = self.is_open and self.kept.open_claims[-1] == self.number
-            return Claim(self.kept, target, place, is_block=is_block) if is_innermost else None
+            return Claim(self.kept, target, place, is_block=is_block) if self.is_innermost else None
 
     def close(self) -> bool:
         """Closes the claim, and returns whether it was the last one using the hold."""

@@ -43,21 +43,23 @@ def has_rival_in_context(runtime: Runtime, target: Target) -> bool:
 def reenter(runtime: Runtime, target: Target, place: Place, *, is_block: bool) -> Claim | None:
     """Reuses an enclosing hold if it covers everything requested."""
     for outer in reversed(_rivals(in_context(), runtime, target)):
-        held = outer.kept.hold.target.shares
-        covers = all(name in held and _covers(held[name], share) for name, share in target.shares.items())
-        if covers and outer.place.waits_for(place) and (claim := outer.reenter(target, place, is_block=is_block)):
+        may_reenter = _covers_all(outer, target) and outer.place.waits_for(place)
+        if may_reenter and (claim := outer.reenter(target, place, is_block=is_block)):
             return claim
     return None
 
 
-def refuse_wait_for_itself(runtime: Runtime, target: Target, place: Place, *, blocks_thread: bool) -> None:
+def refuse_wait_for_itself(
+    runtime: Runtime, target: Target, place: Place, *, blocks_thread: bool, is_reentrant: bool
+) -> None:
     """Raises `Deadlock` if the lock is held by code that cannot end before this wait does."""
     if not target.wait:
         return
     blocks = [it for it in _rivals(in_context(), runtime, target) if _is_scoped(it) and it.place.waits_for(place)]
     if blocker := _blocker(blocks, runtime, target):
-        remedy = "pass reentrant=True, or remove the inner lock"
-        raise _deadlock(target, *blocker, f"an enclosing block, so this wait would never end; {remedy}")
+        remedy = _reentry_remedy(blocker[1], target) if is_reentrant else "pass reentrant=True"
+        where = f"an enclosing block, so this wait would never end; {remedy}, or remove the inner lock"
+        raise _deadlock(target, *blocker, where)
     in_loop = list(_blocks_of_tasks()) if blocks_thread and place.task else []
     if blocker := _blocker(_rivals(in_loop, runtime, target), runtime, target):
         raise _deadlock(target, *blocker, "a task of the event loop that this wait would block; use `locks.aio`")
@@ -89,6 +91,20 @@ def _rivals(claims: list[Claim], runtime: Runtime, target: Target) -> list[Claim
 def _is_scoped(claim: Claim) -> bool:
     """Permits, and guards that the caller has kept, are not scoped: other code may release them."""
     return claim.is_block or not (claim.guard() or any("permits" in it for it in claim.target.shares.values()))
+
+
+def _reentry_remedy(outer: Claim, target: Target) -> str:
+    """Says why a reentrant call did not reenter, and what to do."""
+    if not _covers_all(outer, target):
+        return "the block holds less than this call requests, so acquire all of it there"
+    if not outer.is_innermost:
+        return "another task is inside and only one can reenter at a time, so run the tasks one after the other"
+    return "this task began to wait before the block awaited it, so await the call directly"
+
+
+def _covers_all(outer: Claim, target: Target) -> bool:
+    held = outer.kept.hold.target.shares
+    return all(name in held and _covers(held[name], share) for name, share in target.shares.items())
 
 
 def _covers(held: Json, wanted: Json) -> bool:

@@ -81,7 +81,14 @@ class LockRequest(Generic[G]):
             session.check()
         if self._is_reentrant and (claim := nesting.reenter(runtime, target, place, is_block=is_block)):
             return self._guard(claim), None
-        check = partial(nesting.refuse_wait_for_itself, runtime, target, place, blocks_thread=self._blocks_thread)
+        check = partial(
+            nesting.refuse_wait_for_itself,
+            runtime,
+            target,
+            place,
+            blocks_thread=self._blocks_thread,
+            is_reentrant=self._is_reentrant,
+        )
         check()
         nesting.warn_of_own_guard(runtime, target, place)
         owned = target
