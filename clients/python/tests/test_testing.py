@@ -66,6 +66,20 @@ def test_advance_ends_a_period_and_no_lease(fake_locks):
         assert locks.check_fence("lock", held.fence)
 
 
+def test_advance_makes_a_run_slow(fake_locks, threads):
+    early = locks.lock("report", once="24h", wait=None, token="0123456789abcdef")
+    with locks.lock("report", once="24h"):
+        dismissed = threads.submit(early.acquire)
+        eventually(lambda: locks.get("report").queue_length == 1)
+        fake_locks.advance("24h")
+        late = threads.submit(locks.lock("report", once="24h", wait=None).acquire)
+        eventually(lambda: locks.get("report").queue_length == 2)
+    assert dismissed.exception(PATIENCE).next_in == 0
+    late.result().release()
+    fake_locks.advance(75)
+    early.acquire().release()
+
+
 def test_an_outage_raises_at_once(fake_locks):
     with fake_locks.unreachable(), pytest.raises(holdfast.Unreachable):
         report()

@@ -70,7 +70,7 @@ class WaitTimeout(LockBusy):
 
 
 class AlreadyDone(Refused):
-    """`owner` has completed the run of this period. The next run is due in `next_in` seconds."""
+    """`owner` has completed the run of this period. The next run is due in `next_in` seconds, which can be 0."""
 
     def __init__(self, message: str, problem: dict[str, Any] | None = None) -> None:
         super().__init__(message, problem)

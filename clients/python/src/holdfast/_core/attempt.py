@@ -221,8 +221,8 @@ class Attempt:
                 return WaitTimeout(f"{message} after waiting {target.wait:g} s", problem)
             return LockBusy(f"{message}; pass wait= to wait for it", problem)
         if isinstance(refusal, AlreadyDone):
-            message = f"{target.name!r} was already done by {refusal.owner!r}; next run in {refusal.next_in:.0f} s"
-            return AlreadyDone(message, refusal.problem)
+            due = f"next run in {math.ceil(refusal.next_in)} s" if refusal.next_in else "the next run is already due"
+            return AlreadyDone(f"{target.name!r} was already done by {refusal.owner!r}; {due}", refusal.problem)
         return type(refusal)(f"{target.label}: {refusal}", refusal.problem)
 
     def _refuse_wait_for_itself(self) -> Operation[None]:

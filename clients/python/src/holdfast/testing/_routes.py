@@ -25,6 +25,7 @@ class Call:
         self.name: str = self.fields.get("name") or unquote("".join(parts[1:2]))
         self.route = " ".join([request.method, parts[0], *["*"] * len(parts[1:2]), *parts[2:]])
         self._table = table
+        self._attempts: list[Attempt] = []
         self._wait_end = table.now + int(self.fields.get("wait_ms", 0)) / 1000
 
     def respond(self) -> Json | None:
@@ -34,15 +35,21 @@ class Call:
     def acquire(self) -> Json | None:
         table, fields = self._table, self.fields
         self._check_sizes()
+        if self._attempts and (rejection := self._attempts[0].rejection):
+            raise rejection
+        is_campaign = self.route.endswith("campaign")
         options = {key: value for key, value in fields.items() if key not in ("wait_ms", "locks")}
         requests = {it["name"]: {**options, **it} for it in fields.get("locks", [{"name": self.name}])}
         if (next(iter(requests)), fields["token"]) not in table.attempts:
             session = self._session(fields["session"]) if "session" in fields else None
-            attempts = [Attempt(name, fields["token"], it, table.now, session) for name, it in requests.items()]
+            attempts = [
+                Attempt(name, fields["token"], it, table.now, session, is_campaign) for name, it in requests.items()
+            ]
             table.begin(attempts, may_wait=fields["wait_ms"] > 0)
-        call = [self._attempt(name) for name in requests]
+        call = self._attempts = [self._attempt(name) for name in requests]
         if any(it.request != requests[it.name] for it in call):
             raise Rejection("token_conflict")
+        call[0].is_campaign |= is_campaign
         if call[0].fence:
             return self._renewed(call)
         if table.now >= self._wait_end:
@@ -67,8 +74,10 @@ class Call:
         return {"released": True}
 
     def look_up(self) -> Json:
-        table = self._table
-        if not (attempt := table.attempts.get((self.name, self.fields["token"]))):
+        table, key = self._table, (self.name, self.fields["token"])
+        if not (attempt := table.attempts.get(key)):
+            if key in table.dismissals:
+                return {"name": self.name, "state": "ended", "ending": "already_done"}
             return {"name": self.name, "state": "unknown"}
         if attempt.rejection:
             ending = attempt.rejection.problem["code"].removeprefix("lease_")

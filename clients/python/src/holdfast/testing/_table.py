@@ -11,6 +11,8 @@ from .._core.wire import Json
 
 # A cluster's fences do not fit into 32 bits either.
 _FIRST_FENCE = 1 << 48
+# How long a dismissed waiter's token gets the same response again.
+_DISMISSAL_SECONDS = 75
 
 
 class Rejection(Exception):
@@ -32,6 +34,16 @@ class Session:
     is_over: bool = False
 
 
+@dataclass(frozen=True)
+class Run:
+    """A completed `once` run. Its times are in the table's `schedule_time`."""
+
+    owner: str
+    fence: int
+    done_at: float
+    period_end: float
+
+
 @dataclass(eq=False)
 class Attempt:
     """A token at one lock: first in the queue, then a hold, then ended. `request` has the fields of its acquire."""
@@ -41,6 +53,9 @@ class Attempt:
     request: Json
     since: float
     session: Session | None = None
+    is_campaign: bool = False
+    schedule_since: float = 0
+    """`since` in the table's `schedule_time`."""
     fence: int = 0
     slots: list[int] = field(default_factory=list)
     metadata: object = None
@@ -88,7 +103,14 @@ class Table:
         self._clock = clock
         self._fences = itertools.count(_FIRST_FENCE)
         self._delay_ends: dict[str, float] = {}
-        self._runs: dict[str, tuple[Attempt, float]] = {}
+        self._runs: dict[str, Run] = {}
+        self.dismissals: dict[tuple[str, str], Run] = {}
+        self._skipped = 0.0
+
+    @property
+    def schedule_time(self) -> float:
+        """The clock of `once` periods, which `skip` moves forward."""
+        return self.now + self._skipped
 
     def holders(self, name: str) -> list[Attempt]:
         return [it for it in self.held if it.name == name]
@@ -117,23 +139,21 @@ class Table:
                 self.end(hold, "expired")
         for token in dict.fromkeys(it.token for it in self.queue):
             call = [it for it in self.queue if it.token == token]
-            if done := self._completed_run(call[0]):
-                self.leave(call[0], "already_done", done)
-            elif not self._obstacle(call):
+            if not self._obstacle(call):
                 for waiter in call:
                     self.queue.remove(waiter)
                     self.grant(waiter)
 
     def skip(self, span: float) -> None:
         self._delay_ends = {name: end - span for name, end in self._delay_ends.items()}
-        self._runs = {name: (run, end - span) for name, (run, end) in self._runs.items()}
+        self._skipped += span
         for hold in self.held:
             hold.min_hold_end -= span
 
     def begin(self, call: list[Attempt], *, may_wait: bool) -> None:
         """Grants all locks of a call, or puts it into their queues."""
-        if done := self._completed_run(call[0]):
-            raise done
+        if run := self._completed_run(call[0]):
+            raise self._already_done(run)
         for it in call:
             is_used = any(not other.is_rival for other in self.holders(it.name) + self.waiters(it.name))
             if is_used and self.limits[it.name] != it.request.get("limit"):
@@ -147,6 +167,7 @@ class Table:
         for it in call:
             self.attempts[it.name, it.token] = it
             if obstacle:
+                it.schedule_since = self.schedule_time
                 self.queue.append(it)
                 self.emit("queued", it)
             else:
@@ -170,7 +191,7 @@ class Table:
     def grant(self, attempt: Attempt) -> None:
         taken = {slot for it in self.holders(attempt.name) for slot in it.slots}
         attempt.slots = list(itertools.islice((it for it in itertools.count() if it not in taken), attempt.permits))
-        attempt.fence, attempt.since = next(self._fences), self.now
+        attempt.fence, attempt.since, attempt.schedule_since = next(self._fences), self.now, self.schedule_time
         attempt.metadata = attempt.request.get("value", attempt.request.get("metadata", {}))
         attempt.min_hold_end = self.now + attempt.request.get("min_hold_ms", 0) / 1000
         self.renew(attempt)
@@ -186,7 +207,7 @@ class Table:
             self.leave(attempt, "released", Rejection("lease_released"))
             return
         if done and "once" in attempt.request:
-            self._runs[attempt.name] = attempt, attempt.since + attempt.request["once"]["period_ms"] / 1000
+            self._complete(attempt)
         attempt.is_releasing, attempt.rejection = True, Rejection("lease_released")
         if attempt.min_hold_end <= self.now:
             self.end(attempt, "released")
@@ -223,16 +244,35 @@ class Table:
         share = {"fence": attempt.fence or None, "mode": attempt.mode, "permits": attempt.permits or None}
         self.events.append({**event, **share, **fields})
 
-    def _completed_run(self, attempt: Attempt) -> Rejection | None:
-        run, period_end = self._runs.get(attempt.name, (attempt, -math.inf))
-        if "once" not in attempt.request or period_end <= self.now:
+    def _complete(self, hold: Attempt) -> None:
+        """Records the run, and dismisses the `once` waiters that came before the end of its period."""
+        period_end = hold.schedule_since + hold.request["once"]["period_ms"] / 1000
+        run = Run(hold.request["owner"], hold.fence, self.schedule_time, period_end)
+        if self._runs.get(hold.name, run).period_end <= period_end:
+            self._runs[hold.name] = run
+        for waiter in self.waiters(hold.name):
+            if "once" in waiter.request and waiter.schedule_since < period_end:
+                self.leave(waiter, "already_done", None)
+                waiter.rejection = self._already_done(run)  # Only the requests that are waiting see this.
+                self.dismissals[waiter.name, waiter.token] = run
+
+    def _completed_run(self, attempt: Attempt) -> Run | None:
+        """The run that makes a new attempt unnecessary."""
+        if "once" not in attempt.request:
             return None
-        next_in_ms = self.ms_until(period_end)
-        return Rejection("already_done", owner=run.request["owner"], fence=run.fence, next_in_ms=next_in_ms)
+        run = self.dismissals.get((attempt.name, attempt.token))
+        if run and self.schedule_time < run.done_at + _DISMISSAL_SECONDS:
+            return run
+        run = self._runs.get(attempt.name)
+        return run if run and self.schedule_time < run.period_end else None
+
+    def _already_done(self, run: Run) -> Rejection:
+        ago_ms, next_in_ms = self.ms_since(run.done_at - self._skipped), self.ms_until(run.period_end - self._skipped)
+        return Rejection("already_done", owner=run.owner, fence=run.fence, done_ms_ago=ago_ms, next_in_ms=next_in_ms)
 
     def _cycle(self, waiter: Attempt, owner: str, path: list[str]) -> list[str] | None:
-        """The locks by which this wait leads, over other owners, back to `owner`."""
-        if waiter.permits or waiter.name in path:
+        """The locks by which this wait leads, over other owners, back to `owner`. A campaign blocks no owner."""
+        if waiter.permits or waiter.is_campaign or waiter.name in path:
             return None
         for holder in self.holders(waiter.name):
             if holder.request["owner"] == owner and path:
