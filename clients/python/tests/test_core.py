@@ -14,28 +14,10 @@ from holdfast._core.events import EventStream
 from holdfast._core.target import Target
 from holdfast._core.wire import Exchange, Failure, Request
 from player import load_cases
-from virtual import VirtualClient
+from virtual import VirtualClient, agree, refuse, serve
 
 CLOSE = {"close": True}
 EVENTS = {"content-type": "text/event-stream"}
-
-
-def serve(client, seconds, answer):
-    until = client.core.now + seconds
-    while client.core.now < until:
-        client.poll()
-        for request in client.pending.values():
-            request.answer = request.answer or answer(request)
-
-
-def agree(request):
-    token = json.loads(request.body or "{}").get("token")
-    grant = {"id": "1", "name": "db", "token": token, "fence": 7, "ttl_ms": 3000, "released": True}
-    return {"status": 200, "json": grant}
-
-
-def refuse(code):
-    return {"status": 409, "json": {"status": 409, "code": code}}
 
 
 def begin(command, seed=0, **fields):

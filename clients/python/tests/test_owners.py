@@ -1,13 +1,18 @@
 """Default owners in processes that have the same label."""
 
+import json
 import re
 from contextlib import ExitStack, contextmanager
+from dataclasses import replace
 
 import pytest
 
 import holdfast
 from holdfast._api import owners
+from holdfast._core.attempt import Attempt
+from holdfast._core.target import Target
 from support import BINARY, HOUR, PATIENCE, eventually
+from virtual import VirtualClient, agree, refuse, serve
 
 TOKEN = "0123456789abcdef"
 
@@ -83,15 +88,25 @@ def test_the_main_thread_retries_a_false_deadlock_with_a_numbered_owner(locks, n
         assert later.owner not in (label, held.owner)
 
 
-def test_the_retry_ends_with_the_original_wait(locks, name, collision):
-    with pytest.raises(holdfast.WaitTimeout, match="after waiting 1 s"):
-        locks.lock(name, wait=1).acquire()
+def test_the_retry_ends_with_the_original_wait():
+    client, target = VirtualClient(), Target.of("lock", ["db"], {"owner": "pod", "wait": 20})
+    attempt = Attempt(client.core, replace(target, owner_after_deadlock=lambda: "pod/thread-1"))
+    acquiring = client.core.spawn(attempt.run())
+    serve(client, 5, lambda request: request.target == "/readyz" and agree(request))
+    client.requests[0].answer = refuse("deadlock")
+    serve(client, 16.1, lambda request: request.target == "/readyz" and agree(request))
+    _, retry = (json.loads(request.body) for request in client.requests if request.body)
+    assert (retry["owner"], round(retry["wait_ms"], -3)) == ("pod/thread-1", 15_000)
+    assert isinstance(acquiring.error, holdfast.WaitTimeout)
+    assert "after waiting 20 s" in str(acquiring.error)
 
 
-def test_a_campaign_a_supplied_token_and_an_explicit_owner_are_not_retried(locks, name, label, collision):
-    for lock in (locks.elect(name), locks.lock(name, wait=None, token=TOKEN), locks.lock(name, wait=1, owner=label)):
-        with pytest.raises(holdfast.Deadlock):
+def test_a_supplied_token_and_an_explicit_owner_are_not_retried(locks, name, label, collision):
+    # An unlimited wait would not reach the cluster, because this thread also has the rival's hold.
+    for lock in (locks.lock(name, wait=1, token=TOKEN), locks.lock(name, wait=1, owner=label)):
+        with pytest.raises(holdfast.Deadlock) as deadlock:
             lock.acquire()
+        assert deadlock.value.cycle == [name, f"{name}/theirs"]
     with locks.lock(f"{name}/later") as held:
         assert held.owner == label
 

@@ -1,5 +1,6 @@
 """The core as a subject of the conformance kit, on virtual time and without sockets or threads."""
 
+import json
 from random import Random
 
 from driver import failure_of, options_of
@@ -96,3 +97,21 @@ class VirtualClient:
             yield from stream.fill()
             event = stream.events.popleft()
             self.emit("watched", kind=event.kind, seq=event.seq)
+
+
+def serve(client, seconds, answer):
+    until = client.core.now + seconds
+    while client.core.now < until:
+        client.poll()
+        for request in client.pending.values():
+            request.answer = request.answer or answer(request)
+
+
+def agree(request):
+    token = json.loads(request.body or "{}").get("token")
+    grant = {"id": "1", "name": "db", "token": token, "fence": 7, "ttl_ms": 3000, "released": True}
+    return {"status": 200, "json": grant}
+
+
+def refuse(code):
+    return {"status": 409, "json": {"status": 409, "code": code}}
