@@ -35,6 +35,9 @@ class LeaderScheduler(Scheduler):
         holdfast_beat_ttl: How long a crashed leader blocks the others. By default 30 seconds.
     """
 
+    # RedBeat's startup hook reads this from beat's scheduler, and logs a traceback if it is missing.
+    lock_key = None
+
     def __init__(self, app: Any, lazy: bool = False, **arguments: Any) -> None:
         super().__init__(app, lazy=True, **arguments)
         self._arguments = arguments
