@@ -14,6 +14,7 @@ from holdfast.testing import FakeClient
 with FakeClient() as fake, fake.installed():
     test_the_report_is_skipped_while_another_machine_runs_it(fake)
 assert sync.max_retries is None
+assert holdfast.Unreachable in sync.autoretry_for
 """)
     program = start(sys.executable, "-c", "\n".join(examples))
     assert program.line().startswith("storing 1 with fence")

@@ -175,6 +175,15 @@ def test_reentry_uses_the_hold_and_the_last_to_leave_releases(locks, name, threa
     assert is_free(locks, name)
 
 
+def test_a_reentrant_reader_does_not_queue_behind_a_writer(locks, name, threads):
+    with locks.lock(name, shared=True) as outer:
+        writer = threads.submit(enter, locks.lock(name, wait=None))
+        eventually(lambda: locks.get(name).queue)
+        assert locks.try_lock(name, shared=True) is None
+        assert enter(locks.lock(name, shared=True, reentrant=True)) == outer.fence
+    assert writer.result() > outer.fence
+
+
 def test_a_reentrant_job_may_call_itself(locks, name):
     @locks.locked(name, reentrant=True)
     def count_down(number):
