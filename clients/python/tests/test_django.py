@@ -14,7 +14,7 @@ from django.urls import path
 
 import holdfast
 from holdfast.django import LockedCommandMixin, locks
-from support import PATIENCE
+from support import PATIENCE, eventually
 
 settings.configure(
     INSTALLED_APPS=["holdfast.django"],
@@ -84,6 +84,20 @@ def test_a_scheduled_command_is_repeated_after_a_loss_and_skipped_after_a_succes
     assert call_command(command)
     assert call_command(command) is None
     assert "already done by 'site'" in capsys.readouterr().out
+
+
+def test_a_command_that_waited_for_a_slow_run_is_skipped(name, threads, capsys):
+    command = Command()
+    command.lock_name, command.lock_every, command.lock_wait = name, "24h", None
+    with locks.lock(name):
+        running = threads.submit(locks.lock(name, once=0.001, strict=True, wait=None, owner="slow").acquire)
+        eventually(lambda: locks.get(name).queue_length == 1)
+        standby = threads.submit(call_command, command)
+        eventually(lambda: locks.get(name).queue_length == 2)
+    with running.result():
+        eventually(lambda: locks.get(name).holders[0].held_ms > 1)
+    assert standby.result() is None
+    assert "already done by 'slow'; the next run is already due" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("configured", ["http://127.0.0.1", {"ENDPOINT": ""}, {"ENDPOINTS": 7}, {"CERTS": "missing"}])

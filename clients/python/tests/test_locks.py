@@ -71,6 +71,17 @@ def test_threads_are_parties_of_their_own_in_the_deadlock_search(locks, name, th
     assert deadlock.value.cycle == [f"{name}/b", f"{name}/a"]
 
 
+@pytest.mark.parametrize("kinds", [("elect", "elect"), ("elect", "lock"), ("lock", "elect")], ids="-".join)
+def test_a_campaign_is_neither_checked_nor_followed_in_the_deadlock_search(locks, name, threads, kinds):
+    first, second = (getattr(locks, kind) for kind in kinds)
+    with locks.elect(f"{name}/a", owner="alice"), locks.elect(f"{name}/b", owner="bob"):
+        standby = threads.submit(first(f"{name}/a", owner="bob", wait=None).acquire)
+        eventually(lambda: locks.get(f"{name}/a").queue)
+        with pytest.raises(holdfast.WaitTimeout):
+            second(f"{name}/b", owner="alice", wait=0.1).acquire()
+    standby.result().release()
+
+
 def test_on_wait_runs_in_the_callers_thread_and_may_use_the_client(locks, name):
     first, seen = locks.lock(name, ttl=HOUR).acquire(), []
 
@@ -313,6 +324,31 @@ def test_once_repeats_a_failed_run_and_skips_after_a_completed_one(locks, name):
     with pytest.raises(holdfast.AlreadyDone) as done:
         locks.lock(name, once="24h").acquire()
     assert 21 * HOUR < done.value.next_in <= 21.6 * HOUR
+
+
+def test_a_slow_run_dismisses_the_waiters_of_its_period(locks, name, threads):
+    early_token = secrets.token_hex(16)
+    early = locks.lock(name, once=HOUR, wait=None, token=early_token)
+    with locks.lock(name):
+        running = threads.submit(locks.lock(name, once=0.001, strict=True, wait=None, owner="slow").acquire)
+        eventually(lambda: locks.get(name).queue_length == 1)
+        dismissed = threads.submit(early.acquire)
+        eventually(lambda: locks.get(name).queue_length == 2)
+    run = running.result()
+    eventually(lambda: locks.get(name).holders[0].held_ms > 1)
+    late = threads.submit(locks.lock(name, once=HOUR, wait=None).acquire)
+    eventually(lambda: locks.get(name).queue_length == 2)
+    run.release(done=True)
+
+    with pytest.raises(holdfast.AlreadyDone, match="the next run is already due") as repeated:
+        early.acquire()
+    for done in (dismissed.exception(), repeated.value):
+        assert (done.owner, done.fence, done.next_in) == ("slow", run.fence, 0)
+    late.result().release()
+    assert locks.look_up(name, early_token).ending == "already_done"
+    with pytest.raises(holdfast.Refused, match="not_holder"):
+        locks.release(name, early_token)
+    locks.lock(name, token=early_token).acquire().release()
 
 
 def test_a_decorator_skips_only_for_its_own_lock(locks, name):

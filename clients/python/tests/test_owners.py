@@ -111,6 +111,15 @@ def test_a_supplied_token_and_an_explicit_owner_are_not_retried(locks, name, lab
         assert held.owner == label
 
 
+def test_a_campaign_keeps_the_label_and_is_no_deadlock(locks, name, label, collision):
+    with locks.watch_lock(name) as events:
+        with pytest.raises(holdfast.WaitTimeout):
+            locks.elect(name, wait=1).acquire()
+        queued = next(events)
+    assert (queued.kind, queued.owner) == ("queued", label)
+    assert not owners._shared_labels
+
+
 def test_a_campaign_a_session_and_a_supplied_token_keep_the_label_after_a_switch(locks, name, label):
     owners._shared_labels.add(label)
     for lock in (locks.elect(name), locks.session()):
