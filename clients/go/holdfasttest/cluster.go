@@ -41,6 +41,7 @@ func (c *Cluster) Client(options ...holdfast.ClientOption) *holdfast.Client {
 		holdfast.WithTransport(transport{c}),
 		holdfast.WithClock(func() time.Duration { return time.Since(start) }), // testing/synctest fakes this one.
 		holdfast.WithTimeout(time.Second),
+		holdfast.WithLongPoll(570 * time.Second), // A waiter loses its place if its request ends during an outage.
 		holdfast.WithLogger(slog.New(slog.DiscardHandler)),
 	}, options)...)
 	if err != nil {

@@ -44,3 +44,24 @@ func TestFiveTickersRunAStrictJobOnceInEachInterval(t *testing.T) {
 		same(t, runs, map[string]int{"tolerant": 13, "strict": 10})
 	})
 }
+
+func TestStandInKeepsItsQueueInAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := holdfasttest.NewCluster()
+		defer cluster.Close()
+		locks := cluster.Client(holdfast.WithTimeout(time.Minute))
+		cluster.Hold("db", "another machine", hour)
+		events := must(locks.Watch(t.Context(), "db"))
+		for _, owner := range []string{"first", "second"} {
+			later(func() (*holdfast.Held, error) { return locks.Lock(t.Context(), "db", holdfast.Owner(owner)) })
+			same(t, must(events.Next()).Owner, owner)
+			time.Sleep(11 * time.Second)
+		}
+		cluster.SetReachable(false)
+		time.Sleep(15 * time.Second)
+		cluster.SetReachable(true)
+		time.Sleep(5 * time.Second)
+		cluster.Lose("db")
+		same(t, []string{must(events.Next()).Kind, must(events.Next()).Owner}, "[forced first]")
+	})
+}
