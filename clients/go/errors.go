@@ -127,11 +127,15 @@ type AlreadyDoneError struct {
 	Name   string
 	Owner  string // Who completed the run.
 	Fence  int64
-	NextIn time.Duration
+	NextIn time.Duration // 0 if the caller waited for a run that outlasted its period.
 }
 
 func (e *AlreadyDoneError) Error() string {
-	return fmt.Sprintf("holdfast: %q was already done by %q; the next run is due in %v", e.Name, e.Owner, e.NextIn)
+	due := "already due"
+	if e.NextIn > 0 {
+		due = fmt.Sprintf("due in %v", e.NextIn)
+	}
+	return fmt.Sprintf("holdfast: %q was already done by %q; the next run is %s", e.Name, e.Owner, due)
 }
 
 // Is matches [ErrAlreadyDone].

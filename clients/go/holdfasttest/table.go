@@ -41,7 +41,7 @@ type attempt struct {
 	}
 
 	granted, queued, releasing bool
-	grantedAt                  int64
+	arrivedAt, grantedAt       int64
 	refusal                    object // The response to its token after its end.
 }
 
@@ -95,7 +95,7 @@ func (t *table) holders(name string) []*attempt {
 }
 
 func (t *table) add(a *attempt) {
-	t.byToken[a.Token] = a
+	t.byToken[a.Token], a.arrivedAt = a, t.now
 	for _, other := range t.attempts {
 		for _, wanted := range a.Locks {
 			if used := other.claimOf(wanted.Name); used != nil && used.Limit != wanted.Limit {
@@ -124,9 +124,9 @@ func (t *table) grantWaiters() {
 	queued := map[string]bool{}
 	for _, a := range t.matching(func(a *attempt) bool { return !a.granted }) {
 		switch run := t.runs[a.Locks[0].Name]; {
-		case a.Once.Period > 0 && t.now < run.until:
+		case a.Once.Period > 0 && a.arrivedAt < run.until: // Even if the run took longer than its period.
 			t.end(a, released)
-			a.refusal = object{"code": "already_done", "owner": run.owner, "fence": run.fence, "next_in_ms": run.until - t.now}
+			a.refusal = object{"code": "already_done", "owner": run.owner, "fence": run.fence, "next_in_ms": max(0, run.until-t.now)}
 		case slices.ContainsFunc(a.Locks, func(c *claim) bool { return queued[c.Name] || !t.fits(c) }):
 			for _, c := range a.Locks {
 				queued[c.Name] = true

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast.example/holdfast"
+	"holdfast.example/holdfast/holdfasttest"
 )
 
 func TestBusyLockNamesItsHolder(t *testing.T) {
@@ -212,6 +213,24 @@ func TestOnceRunsUntilARunSucceeds(t *testing.T) {
 		done := as[*holdfast.AlreadyDoneError](t, errorOf(s.locks.Lock(s.ctx, s.name, holdfast.Every(time.Hour))))
 		same(t, done.NextIn > 50*time.Minute && done.NextIn <= 54*time.Minute, true)
 	})
+}
+
+func TestSlowRunDismissesTheStandbysOfItsPeriod(t *testing.T) {
+	t.Parallel()
+	cluster := holdfasttest.NewCluster()
+	defer cluster.Close()
+	s, every := newScene(t, cluster.Client(), cluster.Client()), holdfast.Every(time.Minute)
+	slow := s.lock(every, holdfast.Owner("slow"))
+	cluster.Advance(45*time.Second - time.Millisecond)
+	standby := s.waiter(every)
+	cluster.Advance(time.Millisecond)
+	nextTick := s.waiter(every)
+	cluster.Advance(5 * time.Second)
+	ok(t, slow.Complete(s.ctx))
+	done := as[*holdfast.AlreadyDoneError](t, errorOf(standby()))
+	same(t, []any{done.Owner, done.Fence, done.NextIn}, []any{"slow", slow.Fence(), "0s"})
+	contains(t, done, "the next run is already due")
+	ok(t, errorOf(nextTick()))
 }
 
 func TestDelayAndMinimumHoldBlockTheLock(t *testing.T) {
