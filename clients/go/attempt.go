@@ -17,8 +17,8 @@ const (
 	overlap = 5 * time.Second
 	// waitGrace is extra time after a wait ends, for the node's timeout response to arrive.
 	waitGrace = time.Second
-	// timeoutsAfterContact is the longest outage, in client timeouts, that an unlimited wait tolerates once it has
-	// reached the cluster. A campaign tolerates such an outage from the start.
+	// timeoutsAfterContact is the longest outage, in client timeouts, that an unlimited wait, a watcher or an observer
+	// tolerates once it has reached the cluster. A campaign tolerates such an outage from the start.
 	timeoutsAfterContact = 6
 )
 

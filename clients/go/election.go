@@ -95,6 +95,10 @@ func (l *Leadership) send(ctx context.Context, action, field string, value any) 
 
 // Leader returns the current leader of an election.
 func (c *Client) Leader(ctx context.Context, name string) (Leader, error) {
+	return readLeader(ctx, c.retries(), name)
+}
+
+func readLeader(ctx context.Context, r *retries, name string) (Leader, error) {
 	if err := checkName(name); err != nil {
 		return Leader{}, err
 	}
@@ -102,7 +106,7 @@ func (c *Client) Leader(ctx context.Context, name string) (Leader, error) {
 		Name   string
 		Leader Leader
 	}
-	response, err := read(ctx, c, namedPath("elections", name, ""), func(e *election) bool { return e.Name == name })
+	response, err := read(ctx, r, namedPath("elections", name, ""), func(e *election) bool { return e.Name == name })
 	if err != nil {
 		return Leader{}, err
 	}
@@ -110,7 +114,8 @@ func (c *Client) Leader(ctx context.Context, name string) (Leader, error) {
 }
 
 // Observe yields the current leader, and then each change of leader or value. It may skip a leader that was replaced
-// immediately. The last item is an error, at the latest when ctx ends.
+// immediately. The last item is an error, at the latest when ctx ends. After the first item, it tolerates an
+// outage like [Watcher.Next].
 func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
 		watcher, err := c.Watch(ctx, name, Exact())
@@ -119,9 +124,10 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Leader, err
 			return
 		}
 		defer watcher.Close()
-		for last := (Leader{Fence: -1}); err == nil; {
+		last := Leader{Fence: -1}
+		for r := c.retries(); err == nil; r = c.retriesAfterContact() {
 			var leader Leader
-			if leader, err = c.Leader(ctx, name); err != nil {
+			if leader, err = readLeader(ctx, r, name); err != nil {
 				break
 			}
 			if (leader.Fence != last.Fence || !bytes.Equal(leader.Value, last.Value)) && !yield(leader, nil) {

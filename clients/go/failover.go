@@ -48,6 +48,13 @@ func (c *Client) retries() *retries {
 	}
 }
 
+// retriesAfterContact returns the retry state for a watcher or an observer that has reached the cluster before.
+func (c *Client) retriesAfterContact() *retries {
+	r := c.retries()
+	r.until = c.now() + timeoutsAfterContact*c.timeout
+	return r
+}
+
 // patience is how long to wait for a node before the next one is asked. A renewal gives it only a part of the
 // remaining lease, so that a frozen node does not cost the lock.
 func (r *retries) patience() time.Duration {

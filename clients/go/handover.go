@@ -60,7 +60,7 @@ func (l *Leadership) refuseAbsentCandidate(ctx context.Context, owner string) er
 		Queue       []waiter // Only the start of a long queue.
 		QueueLength int      `json:"queue_length"`
 	}
-	lock, err := read(ctx, l.lease.client, namedPath("locks", l.Name(), ""), func(s *state) bool { return s.Name == l.Name() })
+	lock, err := read(ctx, l.lease.client.retries(), namedPath("locks", l.Name(), ""), func(s *state) bool { return s.Name == l.Name() })
 	if err == nil && len(lock.Queue) == lock.QueueLength && !slices.Contains(lock.Queue, waiter{owner}) {
 		return &RefusedError{Code: "no_such_candidate", Detail: fmt.Sprintf("No candidate with the owner %q is waiting. You are still the leader.", owner)}
 	}

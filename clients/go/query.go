@@ -31,7 +31,7 @@ func (c *Client) Get(ctx context.Context, name string) (*LockInfo, error) {
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	return read(ctx, c, namedPath("locks", name, ""), func(lock *LockInfo) bool { return lock.Name == name })
+	return read(ctx, c.retries(), namedPath("locks", name, ""), func(lock *LockInfo) bool { return lock.Name == name })
 }
 
 // List returns the locks in use whose names begin with the prefix, sorted by name. Pass seq to [Since] to watch every
@@ -43,7 +43,7 @@ func (c *Client) List(ctx context.Context, prefix string) (locks []LockInfo, seq
 		Seq   *uint64
 	}
 	for query := (url.Values{"prefix": {prefix}, "limit": {"1000"}}); ; {
-		response, err := read(ctx, c, "/v1/locks?"+query.Encode(), func(p *page) bool { return p.Seq != nil })
+		response, err := read(ctx, c.retries(), "/v1/locks?"+query.Encode(), func(p *page) bool { return p.Seq != nil })
 		if err != nil {
 			return nil, 0, err
 		}
@@ -61,9 +61,9 @@ func (c *Client) List(ctx context.Context, prefix string) (locks []LockInfo, seq
 	}
 }
 
-func read[T any](ctx context.Context, c *Client, path string, usable func(*T) bool) (*T, error) {
-	ctx, leave := c.enter(ctx)
+func read[T any](ctx context.Context, r *retries, path string, usable func(*T) bool) (*T, error) {
+	ctx, leave := r.client.enter(ctx)
 	defer leave()
-	result := call(ctx, c.retries(), request{path: path}, usable)
-	return result.response, c.tell(result.err)
+	result := call(ctx, r, request{path: path}, usable)
+	return result.response, r.client.tell(result.err)
 }

@@ -73,17 +73,18 @@ func (c *Client) Watch(ctx context.Context, prefix string, options ...WatchOptio
 		option(w.query)
 	}
 	w.ctx, w.close = endWith(ctx, c.calls)
-	if err := w.connect(); err != nil {
+	if err := w.connect(c.retries()); err != nil {
 		w.Close()
 		return nil, c.tell(err)
 	}
 	return w, nil
 }
 
-// Next waits for an event. After [ErrUnreachable] it may be called again.
+// Next waits for an event. It fails with [ErrUnreachable] once an outage lasts six times the client's timeout, and may
+// then be called again.
 func (w *Watcher) Next() (Event, error) {
 	for pauses := w.client.retries(); ; {
-		if err := w.connect(); err != nil {
+		if err := w.connect(w.client.retriesAfterContact()); err != nil {
 			return Event{}, w.client.tell(err)
 		}
 		event, err := w.read()
@@ -113,9 +114,9 @@ func (w *Watcher) All() iter.Seq2[Event, error] {
 // Close ends the watch. A pending [Watcher.Next] returns [context.Canceled].
 func (w *Watcher) Close() { w.close() }
 
-func (w *Watcher) connect() error {
+func (w *Watcher) connect(r *retries) error {
 	ctx := withCallStart(w.ctx)
-	for r := w.client.retries(); w.ctx.Err() == nil; {
+	for w.ctx.Err() == nil {
 		if w.stream != nil {
 			return nil
 		}

@@ -4,6 +4,10 @@ package tests
 
 import (
 	"context"
+	"errors"
+	"iter"
+	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,5 +67,75 @@ func TestStandInKeepsItsQueueInAnOutage(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		cluster.Lose("db")
 		same(t, []string{must(events.Next()).Kind, must(events.Next()).Owner}, "[forced first]")
+	})
+}
+
+func TestWatchersAndObserversOutlastAnOutageOfSixTimeouts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := holdfasttest.NewCluster()
+		defer cluster.Close()
+		locks := cluster.Client(holdfast.WithTimeout(10 * time.Second))
+		outage := func(d time.Duration) {
+			cluster.SetReachable(false)
+			time.AfterFunc(d, func() { cluster.SetReachable(true) })
+		}
+		events := must(locks.Watch(t.Context(), "db"))
+		leaders, stop := iter.Pull2(locks.Observe(t.Context(), "db"))
+		defer stop()
+		nextLeader := func() (holdfast.Leader, error) {
+			leader, err, _ := leaders()
+			return leader, err
+		}
+		same(t, must(nextLeader()).Fence, 0)
+
+		event, leader := later(events.Next), later(nextLeader)
+		outage(55 * time.Second)
+		time.Sleep(56 * time.Second)
+		held := cluster.Hold("db", "a")
+		same(t, []string{must(event()).Owner, must(leader()).Owner}, "[a a]")
+
+		event, leader = later(events.Next), later(nextLeader)
+		start := time.Now()
+		outage(time.Hour)
+		is(t, errorOf(event()), holdfast.ErrUnreachable)
+		is(t, errorOf(leader()), holdfast.ErrUnreachable)
+		same(t, time.Since(start).Round(time.Second), time.Minute)
+		is(t, errorOf(locks.Watch(t.Context(), held.Name())), holdfast.ErrUnreachable)
+		same(t, time.Since(start).Round(time.Second), 70*time.Second)
+	})
+}
+
+// readOutage fails the reads of elections until its end, and leaves event streams open.
+type readOutage struct {
+	next http.RoundTripper
+	end  *time.Time
+}
+
+func (o readOutage) RoundTrip(request *http.Request) (*http.Response, error) {
+	if strings.HasPrefix(request.URL.Path, "/v1/elections/") && time.Now().Before(*o.end) {
+		return nil, errors.New("no quorum")
+	}
+	return o.next.RoundTrip(request)
+}
+
+func TestObserversReadsOutlastAnOutageAfterTheFirstResult(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := holdfasttest.NewCluster()
+		defer cluster.Close()
+		end := time.Now().Add(1500 * time.Millisecond)
+		locks := cluster.Client(holdfast.WithTransportWrapper(func(next http.RoundTripper) http.RoundTripper {
+			return readOutage{next, &end}
+		}))
+		for _, err := range locks.Observe(t.Context(), "db") {
+			is(t, err, holdfast.ErrUnreachable)
+		}
+		time.Sleep(time.Second)
+		for leader, err := range locks.Observe(t.Context(), "db") {
+			if ok(t, err); leader.Owner == "a" {
+				break
+			}
+			end = time.Now().Add(5 * time.Second)
+			cluster.Hold("db", "a")
+		}
 	})
 }
