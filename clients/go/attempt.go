@@ -82,6 +82,11 @@ func (a *attempt) run(ctx context.Context) granted {
 		code := refusalCode(result.err)
 		var unreachable *UnreachableError
 		a.inDoubt = code == "" && (!errors.As(result.err, &unreachable) || unreachable.MayHaveHappened || a.hadContact)
+		var refusal *RefusedError
+		if code == "limit_conflict" && errors.As(result.err, &refusal) && a.client.now() < a.limit &&
+			a.spec.adoptLimit(refusal.problem) {
+			continue
+		}
 		if !a.startsOver(code) {
 			return result
 		}

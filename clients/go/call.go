@@ -57,6 +57,7 @@ type problem struct {
 	Holder      Holder   `json:"holder"`
 	QueueLength int      `json:"queue_length"`
 	Delay       millis   `json:"delay_ms"`
+	Limit       int      `json:"limit"`
 	Cycle       []string `json:"cycle"`
 	Owner       string   `json:"owner"`
 	Fence       int64    `json:"fence"`

@@ -60,13 +60,23 @@ func Shared() Option {
 	}
 }
 
-// Permits acquires n of the lock's permits. All clients must specify the same limit. See also [Held.Slots].
+// Permits acquires n of the lock's permits. All clients must specify the same limit, or pass [AnyLimit]. See also
+// [Held.Slots].
 func Permits(n, limit int) Option {
 	return func(s *spec) error {
 		if n < 1 || n > limit || limit > limitMax {
 			return invalid("Permits needs 1 <= n <= limit <= %d, not %d of %d", limitMax, n, limit)
 		}
 		s.share.permits, s.share.limit = n, limit
+		return nil
+	}
+}
+
+// AnyLimit accepts the current limit of a lock that is in use, if it differs from the one in [Permits] and is large
+// enough for the permits. Use it while you roll out a new limit. In [Client.LockMany], it applies to all the locks.
+func AnyLimit() Option {
+	return func(s *spec) error {
+		s.anyLimit = true
 		return nil
 	}
 }

@@ -49,12 +49,12 @@ func (c *Client) enclosingHold(ctx context.Context, s *spec) *lease {
 // goroutine. The goroutine's holds are ignored if the call specifies a different Owner.
 func (c *Client) refuseWaitForItself(ctx context.Context, s *spec) error {
 	for _, name := range s.names {
-		if blocks(c.holdsAround(ctx), name, s.shares[name]) {
+		if s.isBlockedBy(c.holdsAround(ctx), name) {
 			return &DeadlockError{[]string{name}, "this call's context belongs to a hold of that lock, and locks are not reentrant"}
 		}
 		own := c.goroutines.newest(name)
 		isOwn := own != nil && (s.owner == "" || s.owner == own.spec.owner)
-		if isOwn && blocks([]*lease{own}, name, s.shares[name]) {
+		if isOwn && s.isBlockedBy([]*lease{own}, name) {
 			return &DeadlockError{[]string{name}, "this goroutine holds that lock, which is not reentrant; " +
 				"if another goroutine will release it, call Detach on the hold"}
 		}
@@ -75,12 +75,14 @@ func (c *Client) holdsAround(ctx context.Context) (holds []*lease) {
 	return holds
 }
 
-func blocks(holds []*lease, name string, wanted share) bool {
+func (s *spec) isBlockedBy(holds []*lease, name string) bool {
+	wanted := s.shares[name]
 	permits := wanted.permits
 	for _, l := range holds {
 		if held, ok := l.spec.shares[name]; ok && l.err() == nil {
 			permits += held.permits
-			if wanted.permits > 0 && held.permits > 0 && permits <= wanted.limit || wanted.shared && held.shared {
+			mayFit := permits <= wanted.limit || s.anyLimit // Only the cluster knows the current limit.
+			if wanted.permits > 0 && held.permits > 0 && mayFit || wanted.shared && held.shared {
 				continue
 			}
 			return true

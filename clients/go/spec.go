@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"cmp"
 	"maps"
 	"net/url"
 	"slices"
@@ -22,6 +23,7 @@ type spec struct {
 	names          []string
 	shares         map[string]share
 	share          share // For the locks without one of their own.
+	anyLimit       bool
 	wait           time.Duration
 	owner          string
 	isOwnerDefault bool
@@ -75,7 +77,7 @@ func (s *spec) checkCombination() error {
 	case s.kind == session && (!onlyTTL || s.share != share{}):
 		return invalid("OpenSession takes only TTL and Owner")
 	case s.kind == manyLocks && !onlyTTL:
-		return invalid("LockMany takes only TTL, Wait, Owner, Shared, Permits and For")
+		return invalid("LockMany takes only TTL, Wait, Owner, Shared, Permits, AnyLimit and For")
 	case s.kind == manyLocks && (len(s.names) == 0 || len(s.names) > manyMax || len(s.shares) < len(s.names)):
 		return invalid("LockMany takes 1 to %d distinct names, but got %d (%d distinct)", manyMax, len(s.names), len(s.shares))
 	}
@@ -104,6 +106,17 @@ func (s *spec) name() string {
 
 func (s *spec) takesPermits() bool {
 	return slices.ContainsFunc(s.names, func(name string) bool { return s.shares[name].permits > 0 })
+}
+
+// adoptLimit switches to the limit that a "limit_conflict" reports, and returns false if the caller does not accept it.
+func (s *spec) adoptLimit(conflict problem) bool {
+	name := cmp.Or(conflict.Name, s.name())
+	own := s.shares[name]
+	if !s.anyLimit || own.permits == 0 || own.permits > conflict.Limit || own.limit == conflict.Limit {
+		return false
+	}
+	s.shares[name] = share{permits: own.permits, limit: conflict.Limit}
+	return true
 }
 
 func (s *spec) acquire(token string, wait time.Duration) request {

@@ -99,7 +99,7 @@ func (t *table) add(a *attempt) {
 	for _, other := range t.attempts {
 		for _, wanted := range a.Locks {
 			if used := other.claimOf(wanted.Name); used != nil && used.Limit != wanted.Limit {
-				a.refusal = object{"code": "limit_conflict"}
+				a.refusal = object{"code": "limit_conflict", "name": used.Name, "limit": used.Limit}
 				return
 			}
 		}

@@ -169,6 +169,25 @@ func TestPermitsGetTheLowestFreeSlots(t *testing.T) {
 	})
 }
 
+func TestAnyLimitAcceptsTheCurrentLimit(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *scene) {
+		names, anyLimit := []string{s.name + "/log", s.name + "/pool", s.name}, holdfast.AnyLimit()
+		first := s.lock(holdfast.Permits(1, 3))
+		must(s.locks.Lock(s.ctx, names[1], holdfast.Permits(1, 2)))
+		for _, tooMuch := range []holdfast.Option{holdfast.Permits(4, 9), holdfast.Shared(), hour} {
+			same(t, as[*holdfast.RefusedError](t, errorOf(s.others.TryLock(s.ctx, s.name, tooMuch, anyLimit))).Code, "limit_conflict")
+		}
+		nested := must(s.locks.Lock(first.Context(), s.name, holdfast.Permits(1, 1), anyLimit))
+		many := must(s.others.LockMany(s.ctx, names, holdfast.Permits(1, 9), anyLimit, holdfast.Wait(0)))
+		same(t, []any{nested.Slots(), many.Grants()[1].Slots, many.Grants()[2].Slots, s.state().Limit}, "[[1] [1] [2] 3]")
+
+		is(t, errorOf(s.others.TryLock(s.ctx, s.name, holdfast.Permits(1, 9), anyLimit)), holdfast.ErrBusy)
+		waiter := s.waiter(holdfast.Permits(1, 9), anyLimit)
+		ok(t, nested.Release(s.ctx))
+		same(t, must(waiter()).Slots(), "[1]")
+	})
+}
+
 func TestLockManyTakesAllOrNone(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *scene) {
 		names := []string{s.name + "/b", s.name}
