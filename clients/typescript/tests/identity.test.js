@@ -19,8 +19,15 @@ function replace(t, module, name, replacement) {
 }
 
 test("tokens differ even if Node's generator repeats itself", { skip: process.platform !== "linux" }, (t) => {
-  replace(t, crypto, "randomBytes", (count) => Buffer.alloc(count, 7));
+  replace(t, crypto, "randomFillSync", (buffer) => buffer.fill(7));
   assert.notEqual(new Requests().token, new Requests().token);
+});
+
+test("the buffer of a stubbed randomBytes is left alone", (t) => {
+  const stubbed = Buffer.alloc(16, 7);
+  replace(t, crypto, "randomBytes", () => stubbed);
+  assert.notEqual(new Requests().token, new Requests().token);
+  assert.deepEqual(stubbed, Buffer.alloc(16, 7));
 });
 
 test("tokens differ even if /dev/urandom cannot be read", (t) => {

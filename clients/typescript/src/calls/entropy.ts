@@ -1,6 +1,6 @@
 /** The random bytes of tokens and default owners. */
 
-import { randomBytes } from "node:crypto";
+import { randomFillSync } from "node:crypto";
 import { openSync, readSync } from "node:fs";
 
 /** It stays open, because opening it for each token noticeably lowers a client's throughput. */
@@ -11,7 +11,7 @@ let urandom: number | undefined;
  * reseeds its own generator in a clone, so its bytes are mixed in.
  */
 export function freshBytes(count: number): Buffer {
-  const bytes = randomBytes(count);
+  const bytes = randomFillSync(Buffer.alloc(count));
   if (process.platform !== "linux") return bytes;
   try {
     urandom ??= openSync("/dev/urandom", "r");
