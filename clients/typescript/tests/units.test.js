@@ -9,7 +9,7 @@ import { FakeClient } from "holdfast-client/testing";
 import { parseMessages } from "../dist/calls/watch.js";
 import { Revocations } from "../dist/http/revocations.js";
 import { systemClock } from "../dist/time/clock.js";
-import { eventually, temporaryDirectory } from "./support.js";
+import { eventually, HOUR, temporaryDirectory } from "./support.js";
 
 function seededRandom(seed) {
   let state = seed;
@@ -41,6 +41,25 @@ test("the fake's waiters keep their order across five minutes of fake time", asy
   await held.release();
   await Promise.all(turns);
   assert.deepEqual(served, ["first", "second"]);
+});
+
+test("the fake's slow run dismisses the standbys of its period", async (t) => {
+  t.mock.timers.enable({ apis: ["Date"], now: Date.now() });
+  const locks = new FakeClient();
+  t.after(() => locks.close());
+  const queued = (count) => eventually(async () => (await locks.get("job")).queueLength === count);
+  const run = (owner) => locks.lock("job", { owner, everyMs: HOUR, waitMs: Infinity });
+  const slow = await run("slow");
+  const standby = run("standby").catch((error) => error);
+  await queued(1);
+  t.mock.timers.tick(HOUR);
+  const nextTick = run("next tick");
+  await queued(2);
+  await slow.release({ done: true });
+  const { name, owner, problem, nextInMs, message } = await standby;
+  assert.deepEqual([name, owner, problem?.fence, nextInMs], ["AlreadyDoneError", "slow", slow.fence, 0]);
+  assert.match(message, /the next run is already due$/);
+  await nextTick;
 });
 
 test("a wrong argument gets an error that names field and limit", async () => {

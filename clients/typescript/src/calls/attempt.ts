@@ -25,8 +25,6 @@ import { labelOf, type Target } from "./target.js";
 
 /** How late a resend may be and still keep its place in the queue. A frozen process leaves the queue after that. */
 const RESEND_MARGIN_MS = 10_000;
-/** Fake timers advance the fake's waits but not its resends, so a short request would lose its place. */
-const FAKE_WAIT_MAX_MS = 600_000;
 const OVERLAP_MS = 5000;
 /** Extra time after a wait ends, for the node's timeout response to arrive. */
 const GRACE_MS = 1000;
@@ -133,7 +131,8 @@ export class Attempt {
   async #ask(): Promise<CallResult<Granted>> {
     const cluster = this.#cluster;
     const retries = new Retries(cluster, this.#limit);
-    const waitMaxMs = cluster.transport.waitClock ? FAKE_WAIT_MAX_MS : cluster.settings.longPollMs + RESEND_MARGIN_MS;
+    // Fake timers advance the fake's waits but not its resends, so a limited request would lose its place.
+    const waitMaxMs = cluster.transport.waitClock ? Infinity : cluster.settings.longPollMs + RESEND_MARGIN_MS;
     for (;;) {
       const waitMs = this.#mayWait ? Math.ceil(Math.min(this.#waitLeftMs(), waitMaxMs)) : 0;
       const newest = cluster.send(cluster.node, this.requests.acquire(waitMs), retries);
@@ -190,7 +189,7 @@ function explain(error: RefusedError, target: Target): Error {
   const loss = lossOf(error);
   if (loss) return new LockLostError(label, loss);
   if (error instanceof AlreadyDoneError) {
-    const next = `the next run is in ${Math.ceil(error.nextInMs / 1000)} s`;
+    const next = `the next run is ${error.nextInMs > 0 ? `in ${Math.ceil(error.nextInMs / 1000)} s` : "already due"}`;
     return refusal(`the run of ${label} was already done by ${JSON.stringify(error.owner)}; ${next}`, problem);
   }
   if (!(error instanceof LockBusyError)) return refusal(`${label}: ${error.message}`, problem);

@@ -40,7 +40,7 @@ export class DeadlockError extends RefusedError {
   readonly cycle = this.problem.cycle as readonly string[];
 }
 
-/** `owner` has completed the run of this period. */
+/** `owner` has completed the run of this period. `nextInMs` is 0 if that run outlasted the period. */
 export class AlreadyDoneError extends RefusedError {
   readonly owner = this.problem.owner as string;
   readonly nextInMs = this.problem.nextInMs as number;

@@ -10,6 +10,7 @@ export interface Asked {
   readonly token: string;
   readonly owner: string;
   readonly claims: readonly Claim[];
+  readonly arrivedAt: number;
   readonly ttl_ms?: number;
   readonly session?: string;
   readonly delay_ms?: number;
@@ -135,8 +136,10 @@ export class Table {
 
   #obstacle(asked: Asked, { name, mode, limit, permits = 0 }: Claim): Fields | undefined {
     const run = this.#runs.get(name);
-    if (asked.once && run && this.now() < run.until) {
-      return { code: "already_done", owner: run.owner, fence: run.fence, next_in_ms: run.until - this.now() };
+    // A run that took longer than its period still dismisses the waiters of that period.
+    if (asked.once && run && asked.arrivedAt < run.until) {
+      const next_in_ms = Math.max(run.until - this.now(), 0);
+      return { code: "already_done", owner: run.owner, fence: run.fence, next_in_ms };
     }
     const holders = this.holders(name);
     const [first] = holders;

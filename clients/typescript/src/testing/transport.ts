@@ -49,7 +49,8 @@ export class MemoryTransport implements Transport {
       case "acquire":
       case "campaign": {
         const claims = (body.locks ?? [{ name, mode: body.mode, limit: body.limit, permits: body.permits }]) as Claim[];
-        const asked = { ...body, claims, metadata: body.metadata ?? body.value } as unknown as Asked;
+        const metadata = body.metadata ?? body.value;
+        const asked = { ...body, claims, metadata, arrivedAt: table.now() } as unknown as Asked;
         return this.#acquire(asked, Number(body.wait_ms), signal);
       }
       case "renew":
