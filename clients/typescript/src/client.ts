@@ -1,6 +1,6 @@
 /** The client. Create one per application and share it between requests. */
 
-import { Cluster } from "./calls/cluster.js";
+import { Cluster, Retries } from "./calls/cluster.js";
 import { checkFence, getElection, getLock, listLocks } from "./calls/queries.js";
 import { lockTarget, parseTarget } from "./calls/target.js";
 import { watch } from "./calls/watch.js";
@@ -168,20 +168,18 @@ export class Client implements AsyncDisposable {
     let { leader, seq } = await read(this, getElection(name), options);
     yield leader;
     const identity = (it: Leader | null) => JSON.stringify([it?.fence, it?.value]);
-    for await (const event of this.watch(name, { ...options, exact: true, since: seq })) {
+    const patiently = () => Retries.afterContact(this[REGISTRY]().cluster);
+    for await (const event of events(this, name, { ...options, exact: true, since: seq }, patiently())) {
       if (event.kind === "queued" || event.kind === "left" || (event.kind !== "reset" && event.seq <= seq)) continue;
       const before = identity(leader);
-      ({ leader, seq } = await read(this, getElection(name), options));
+      ({ leader, seq } = await read(this, getElection(name), options, patiently()));
       if (identity(leader) !== before) yield leader;
     }
   }
 
   /** Yields the events of the locks with this prefix, in order and across failovers. */
   watch(prefix = "", options: WatchOptions = {}): AsyncGenerator<LockEvent | ResetEvent, void, undefined> {
-    checkKeys(options, ["since", "exact", "signal"]);
-    const registry = this[REGISTRY]();
-    const filter = options.exact ? { name: checkName(prefix) } : { prefix: prefix === "" ? "" : checkName(prefix) };
-    return registry.follow(watch(registry.cluster, filter, options.since, [options.signal, registry.closed]));
+    return events(this, prefix, options);
   }
 
   /** The holders and the queue of a lock. */
@@ -229,9 +227,18 @@ function acquireWaiting(client: Client, names: Names, options: LockOptions): Pro
   return acquire(client, names, options, client[REGISTRY]().cluster.settings.waitMs);
 }
 
-async function read<T>(client: Client, call: Call<T>, options: CallOptions): Promise<T> {
+async function read<T>(client: Client, call: Call<T>, options: CallOptions, retries?: Retries): Promise<T> {
   const registry = client[REGISTRY]();
-  return (await registry.run([options.signal], (signal) => registry.cluster.call(call, signal))).value;
+  return (await registry.run([options.signal], (signal) => registry.cluster.call(call, signal, retries))).value;
+}
+
+function events(client: Client, prefix: string, options: WatchOptions, firstRetries?: Retries) {
+  checkKeys(options, ["since", "exact", "signal"]);
+  const registry = client[REGISTRY]();
+  const filter = options.exact ? { name: checkName(prefix) } : { prefix: prefix === "" ? "" : checkName(prefix) };
+  return registry.follow(
+    watch(registry.cluster, filter, options.since, [options.signal, registry.closed], firstRetries),
+  );
 }
 
 function nullIfTaken(error: unknown): null {

@@ -16,7 +16,7 @@ const OPEN_TRIES_MAX = 4;
 const SLOW_TRY_MIN_MS = 250;
 const SLOW_TRY_MAX_MS = 3000;
 export const PAUSE_MAX_MS = 500;
-/** An unlimited wait or a watch survives an outage of this many timeouts, once it has reached the cluster. */
+/** An unlimited wait, a watch or an observer survives an outage of this many timeouts, once it has reached the cluster. */
 export const TIMEOUTS_AFTER_CONTACT = 6;
 const PAUSE_MIN_MS = 20;
 
@@ -173,6 +173,11 @@ export class Retries {
   ) {
     this.#cluster = cluster;
     this.#since = cluster.clock();
+  }
+
+  /** The retries of a watch or an observer that has reached the cluster before. */
+  static afterContact(cluster: Cluster): Retries {
+    return new Retries(cluster, cluster.clock() + cluster.settings.timeoutMs * TIMEOUTS_AFTER_CONTACT);
   }
 
   /** How long to wait for a try. Several silent tries suggest an overload, which each new connection makes worse. */

@@ -3,7 +3,7 @@
 import { Failure, parseObject, RESPONSE_LENGTH_MAX, type Reply, readReply, withQuery } from "../http/wire.js";
 import type { LockEvent, ResetEvent } from "../model/responses.js";
 import { childController } from "../time/wait.js";
-import { type Cluster, Retries, TIMEOUTS_AFTER_CONTACT } from "./cluster.js";
+import { type Cluster, Retries } from "./cluster.js";
 
 /** A node sends a heartbeat every 15 s. */
 const SILENCE_MAX_MS = 35_000;
@@ -13,11 +13,12 @@ export async function* watch(
   filter: { prefix: string } | { name: string },
   since: number | undefined,
   signals: (AbortSignal | undefined)[],
+  firstRetries?: Retries,
 ): AsyncGenerator<LockEvent | ResetEvent, never, undefined> {
   const { clock, settings } = cluster;
   const watching = childController(...signals);
   const { signal } = watching;
-  let retries = new Retries(cluster);
+  let retries = firstRetries ?? new Retries(cluster);
   try {
     for (;;) {
       signal.throwIfAborted();
@@ -53,7 +54,7 @@ export async function* watch(
         }
       } catch (error) {
         signal.throwIfAborted();
-        if (isOpen) retries = new Retries(cluster, clock() + settings.timeoutMs * TIMEOUTS_AFTER_CONTACT);
+        if (isOpen) retries = Retries.afterContact(cluster);
         await retries.after(node, error, signal);
       } finally {
         request.abort();
