@@ -221,6 +221,26 @@ function behavesLikeALockService(open, force) {
     await assert.rejects(locks.lock(pool, { limit: 4 }), { code: "limit_conflict" });
   });
 
+  it("anyLimit accepts the current limit, if the permits fit", async (locks, name) => {
+    const [pool, anyLimit] = [unique(), true];
+    await locks.lock(pool, { limit: 2 });
+    await locks.withLock(name, { limit: 3 }, async () => {
+      for (const share of [{ limit: 9, permits: 4 }, { shared: true }, {}]) {
+        await assert.rejects(locks.lock(name, { ...share, anyLimit }), { code: "limit_conflict" });
+      }
+      await assert.rejects(locks.lock([{ name, anyLimit }, pool], { limit: 9 }), { code: "limit_conflict" });
+      const nested = await locks.lock(name, { limit: 1, anyLimit, waitMs: HOUR });
+      const many = await locks.lock([pool, { name, limit: 8 }], { limit: 9, anyLimit });
+      assert.deepEqual([nested.slots, ...many.grants.map((it) => it.slots)], [[1], [1], [2]]);
+
+      assert.equal(await locks.tryLock(name, { limit: 9, anyLimit }), null);
+      const waiting = locks.lock([{ name, anyLimit }], { limit: 9, waitMs: HOUR, owner: "waiter" });
+      await queued(locks, name, 1);
+      await nested.release();
+      assert.deepEqual((await waiting).slots, [1]);
+    });
+  });
+
   it("several locks are taken all or none", async (locks, name) => {
     const other = await locks.lock(unique(), { shared: true });
     await assert.rejects(locks.lock([name, other.name]), { message: new RegExp(`^lock "${other.name}" is held`) });

@@ -21,7 +21,7 @@ import {
   type Try,
 } from "./cluster.js";
 import { type Granted, Requests } from "./requests.js";
-import { labelOf, type Target } from "./target.js";
+import { labelOf, type Target, underCurrentLimit } from "./target.js";
 
 /** How late a resend may be and still keep its place in the queue. A frozen process leaves the queue after that. */
 const RESEND_MARGIN_MS = 10_000;
@@ -101,9 +101,9 @@ export class Attempt {
   }
 
   async #askWithTokens(): Promise<CallResult<Granted>> {
-    const { target } = this.requests;
     const pauses = new Retries(this.#cluster, Infinity);
     for (;;) {
+      const { target } = this.requests;
       this.#signal.throwIfAborted();
       this.inDoubt = true;
       try {
@@ -111,6 +111,11 @@ export class Attempt {
       } catch (error) {
         if (!(error instanceof RefusedError)) throw error;
         this.inDoubt = false;
+        const adapted = underCurrentLimit(target, error.problem);
+        if (adapted && this.#cluster.clock() < this.#limit) {
+          this.requests = new Requests(adapted);
+          continue;
+        }
         if (!this.#mayRestart(error)) throw explain(error, target);
       } finally {
         for (const it of this.#open.splice(0)) it.hangUp();

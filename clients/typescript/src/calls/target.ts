@@ -2,6 +2,7 @@
 
 import type { Fields } from "../http/wire.js";
 import { checkKeys, checkName, copyJson, DAY_MS, inRange } from "../model/arguments.js";
+import type { Problem } from "../model/errors.js";
 import type { CampaignOptions, LockOptions, Names, Share } from "../model/options.js";
 import { schedulePeriod } from "../time/clock.js";
 
@@ -12,8 +13,8 @@ const SHARE = ["shared", "limit", "permits"];
 const LEASE = ["ttlMs", "owner", "signal"];
 const HOLD = [...LEASE, "waitMs", "session", "delayMs", "minHoldMs", "maxHoldMs", "everyMs", "strict", "forwardSignal"];
 const OPTIONS = {
-  lock: [...HOLD, ...SHARE, "metadata"],
-  many: [...LEASE, ...SHARE, "waitMs", "forwardSignal"],
+  lock: [...HOLD, ...SHARE, "anyLimit", "metadata"],
+  many: [...LEASE, ...SHARE, "anyLimit", "waitMs", "forwardSignal"],
   election: [...HOLD, "value"],
   session: LEASE,
 };
@@ -32,6 +33,8 @@ export interface Target {
   /** The rest of the request's body. */
   readonly fields: Fields;
   readonly waitMs: number;
+  /** The locks whose current limit the caller accepts. */
+  readonly anyLimit?: readonly string[];
 }
 
 export function lockTarget(names: Names, options: LockOptions): Target {
@@ -46,7 +49,7 @@ export function parseTarget(
   checkKeys(options, OPTIONS[kind]);
   const claims = names.map((it) => {
     if (typeof it !== "object" || it === null) return parseClaim(it, options);
-    checkKeys(it, ["name", ...SHARE]);
+    checkKeys(it, ["name", ...SHARE, "anyLimit"]);
     return parseClaim(it.name, SHARE.some((key) => key in it) ? it : options);
   });
   if (kind === "many") inRange("the number of locks", claims.length, 1, LOCKS_MAX);
@@ -67,7 +70,20 @@ export function parseTarget(
     metadata: copyJson("metadata", options.metadata),
     value: copyJson("value", options.value),
   };
-  return { kind, claims, fields, waitMs: span("waitMs", 0, Infinity) ?? (kind === "election" ? Infinity : 0) };
+  const waitMs = span("waitMs", 0, Infinity) ?? (kind === "election" ? Infinity : 0);
+  const anyLimit = names
+    .map((it) => (typeof it === "string" ? { name: it } : it))
+    .filter((it) => it.anyLimit ?? options.anyLimit)
+    .map((it) => it.name);
+  return { kind, claims, fields, waitMs, anyLimit };
+}
+
+/** Returns the target with the limit that a `limit_conflict` reports, or undefined if the caller does not accept it. */
+export function underCurrentLimit(target: Target, { code, name, limit }: Problem): Target | undefined {
+  const claim = target.claims.find((it) => name === undefined || it.name === name);
+  if (code !== "limit_conflict" || !claim?.permits || !target.anyLimit?.includes(claim.name)) return undefined;
+  if (typeof limit !== "number" || limit < claim.permits || limit === claim.limit) return undefined;
+  return { ...target, claims: target.claims.map((it) => (it === claim ? { ...it, limit } : it)) };
 }
 
 function parseClaim(given: unknown, { shared, limit, permits }: Share): Claim {

@@ -95,7 +95,7 @@ export function blockedByUnscoped(target: Target, all: Iterable<Lease>): string 
 
 function blockedBy(target: Target, leases: readonly Lease[]): string | undefined {
   const held = leases.filter((it) => it.isHeld()).flatMap((it) => it.requests.target.claims);
-  return target.claims.find((claim) => blocks(held, claim))?.name;
+  return target.claims.find((claim) => blocks(held, claim, target))?.name;
 }
 
 /** An enclosing `holdfast lock` renews its hold until this process ends. It names the hold in the environment. */
@@ -110,13 +110,15 @@ export async function refuseWaitForCommand(cluster: Cluster, target: Target, sig
     const held = (lock?.value.holders ?? [])
       .filter((it) => fences.includes(it.fence) && !it.releasing)
       .map(({ mode, permits }) => ({ name, permits, mode: mode === "shared" ? mode : undefined }));
-    if (blocks(held, claim)) throw waitsForItself(name, "this process already runs under");
+    if (blocks(held, claim, target)) throw waitsForItself(name, "this process already runs under");
   }
 }
 
-function blocks(held: readonly Claim[], wanted: Claim): boolean {
+function blocks(held: readonly Claim[], wanted: Claim, { anyLimit }: Target): boolean {
   const same = held.filter((it) => it.name === wanted.name);
   if (wanted.limit === undefined) return same.some((it) => !it.mode || !wanted.mode);
+  // Only the cluster knows the current limit.
+  if (anyLimit?.includes(wanted.name)) return same.some((it) => !it.permits);
   return same.reduce((sum, it) => sum + (it.permits ?? Infinity), wanted.permits ?? 1) > wanted.limit;
 }
 

@@ -66,8 +66,10 @@ export interface HoldOptions extends SessionOptions {
 export interface Share {
   /** Acquires a shared (read) lock. */
   shared?: boolean | undefined;
-  /** The lock's total number of permits. All clients must specify the same limit. */
+  /** The lock's total number of permits. All clients must specify the same limit, or set `anyLimit`. */
   limit?: number | undefined;
+  /** Accepts the current limit of a lock that is in use, if `permits` fit. Use it while you roll out a new `limit`. */
+  anyLimit?: boolean | undefined;
   /** How many of the `limit` permits to take. Default: 1. */
   permits?: number | undefined;
 }

@@ -143,7 +143,7 @@ export class Table {
     }
     const holders = this.holders(name);
     const [first] = holders;
-    if (first && first.claim.limit !== limit) return { code: "limit_conflict", limit: first.claim.limit };
+    if (first && first.claim.limit !== limit) return { code: "limit_conflict", name, limit: first.claim.limit };
     const fits = limit
       ? holders.reduce((sum, it) => sum + (it.claim.permits ?? 0), permits) <= limit
       : holders.every((it) => it.claim.mode && mode);
