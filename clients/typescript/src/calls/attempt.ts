@@ -9,6 +9,7 @@
 
 import { Failure, LookupFailure, lossOf, refusal } from "../http/wire.js";
 import { AlreadyDoneError, LockBusyError, LockLostError, RefusedError } from "../model/errors.js";
+import { throwIfAborted } from "../time/signals.js";
 import { wait } from "../time/wait.js";
 import {
   type CallResult,
@@ -104,7 +105,7 @@ export class Attempt {
     const pauses = new Retries(this.#cluster, Infinity);
     for (;;) {
       const { target } = this.requests;
-      this.#signal.throwIfAborted();
+      throwIfAborted(this.#signal);
       this.inDoubt = true;
       try {
         return await this.#ask();

@@ -3,6 +3,7 @@
 import { type Call, Failure, LookupFailure, type Purpose, readReply, type Transport } from "../http/wire.js";
 import { AccessDeniedError, UnreachableError } from "../model/errors.js";
 import { type Clock, monotonicClock } from "../time/clock.js";
+import { throwIfAborted } from "../time/signals.js";
 import { wait, whenSettled } from "../time/wait.js";
 import { Limits } from "./limits.js";
 import { PROBE_EVERY_MS, Probes } from "./probes.js";
@@ -89,7 +90,7 @@ export class Cluster {
     let silentTries = 0;
     try {
       for (;;) {
-        signal?.throwIfAborted();
+        throwIfAborted(signal);
         const newest = this.send(this.node, call, retries);
         open.add(newest);
         let until = this.clock() + retries.patienceMs(silentTries);

@@ -2,6 +2,7 @@
 
 import { Failure, parseObject, RESPONSE_LENGTH_MAX, type Reply, readReply, withQuery } from "../http/wire.js";
 import type { LockEvent, ResetEvent } from "../model/responses.js";
+import { throwIfAborted } from "../time/signals.js";
 import { childController } from "../time/wait.js";
 import { type Cluster, Retries } from "./cluster.js";
 
@@ -21,7 +22,7 @@ export async function* watch(
   let retries = firstRetries ?? new Retries(cluster);
   try {
     for (;;) {
-      signal.throwIfAborted();
+      throwIfAborted(signal);
       const { node } = cluster;
       const request = childController(signal);
       const receive = async <T>(next: Promise<T>, withinMs: number) => {
@@ -53,7 +54,7 @@ export async function* watch(
           if (event) yield { kind: event, slots: [], ...fields } as unknown as LockEvent;
         }
       } catch (error) {
-        signal.throwIfAborted();
+        throwIfAborted(signal);
         if (isOpen) retries = Retries.afterContact(cluster);
         await retries.after(node, error, signal);
       } finally {

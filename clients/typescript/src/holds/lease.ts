@@ -12,6 +12,7 @@ import { labelOf } from "../calls/target.js";
 import { lossOf } from "../http/wire.js";
 import { LockLostError, type LossReason } from "../model/errors.js";
 import { localDeadline, renewalDue } from "../time/clock.js";
+import { throwIfAborted } from "../time/signals.js";
 import { afterIo } from "../time/timers.js";
 import { childController, wait } from "../time/wait.js";
 
@@ -175,7 +176,7 @@ export class Lease {
     for (;;) {
       // A timer would let blocking work run first.
       if (clock() < until) await wait(clock, { until, signal, background: true });
-      signal.throwIfAborted();
+      throwIfAborted(signal);
       if (!this.isHeld()) return;
       const isRenewed = await this.#renew(this.deadline(), signal);
       // Retry rejected renewals slowly, because the node writes each one to its audit log.
@@ -200,7 +201,7 @@ export class Lease {
       }
       return true;
     } catch (error) {
-      signal.throwIfAborted();
+      throwIfAborted(signal);
       this.#trouble = () => (error as Error).message;
       const loss = lossOf(error);
       if (loss) this.lose(loss === "session" && !this.session ? "expired" : loss);
@@ -213,6 +214,8 @@ export class Lease {
 
 /** Makes the signal call `check` before it reports its state. */
 function checkingFirst(signal: AbortSignal, check: () => void): AbortSignal {
+  // Older versions of happy-dom keep the state in these properties, so replacing them would break the signal.
+  if (Object.hasOwn(signal, "aborted")) return signal;
   const read = (key: string) => {
     check();
     return Reflect.get(AbortSignal.prototype, key, signal);
@@ -220,6 +223,6 @@ function checkingFirst(signal: AbortSignal, check: () => void): AbortSignal {
   return Object.defineProperties(signal, {
     aborted: { get: () => read("aborted") },
     reason: { get: () => read("reason") },
-    throwIfAborted: { value: () => read("throwIfAborted").call(signal) },
+    throwIfAborted: { value: () => throwIfAborted(signal) },
   });
 }

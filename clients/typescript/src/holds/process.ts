@@ -1,7 +1,8 @@
 /** Watches for process exit and new signal handlers while a client holds a lock. */
 
-import { type EventEmitter, getEventListeners } from "node:events";
+import type { EventEmitter } from "node:events";
 import { constants } from "node:os";
+import { abortListeners } from "../time/signals.js";
 import { hasScopes, runOutsideScopes } from "./parties.js";
 
 const events: EventEmitter = process;
@@ -29,7 +30,7 @@ export function unwatchProcess(onExit: () => void): void {
  * `fetch` leaves behind, which can only be recognised by its use of a `WeakRef`.
  */
 export function hasLossListener(signal: AbortSignal): boolean {
-  return getEventListeners(signal, "abort").some((listener) => !String(listener).includes(".deref()"));
+  return abortListeners(signal).some((listener) => !String(listener).includes(".deref()"));
 }
 
 function beforeExit(): void {

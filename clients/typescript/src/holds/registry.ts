@@ -7,6 +7,7 @@ import { labelOf, type Target } from "../calls/target.js";
 import { lossOf } from "../http/wire.js";
 import { HoldfastError, LockLostError, RefusedError, UnreachableError } from "../model/errors.js";
 import type { HoldOptions } from "../model/options.js";
+import { throwIfAborted } from "../time/signals.js";
 import { childController, wait } from "../time/wait.js";
 import { noteStatusCheck } from "./completion.js";
 import { type CleanUp, leaseOf, SessionHandle } from "./handles.js";
@@ -36,7 +37,7 @@ export class Registry {
   async run<T>(signals: (AbortSignal | undefined)[], work: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const call = childController(...signals, this.closed);
     try {
-      call.signal.throwIfAborted();
+      throwIfAborted(call.signal);
       return await this.#track(work(call.signal));
     } catch (error) {
       if (this.closed.aborted) noteStatusCheck();
@@ -150,7 +151,7 @@ export class Registry {
 
   async #start(lease: Lease, signal: AbortSignal, onEnd?: () => void): Promise<Lease> {
     await lease.confirmIfLate(signal);
-    signal.throwIfAborted();
+    throwIfAborted(signal);
     if (lease.loss) throw lease.loss;
     lease.onChange = (isInForce) => {
       if (isInForce) this.#add(lease);

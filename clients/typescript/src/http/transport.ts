@@ -2,6 +2,7 @@
 
 import http from "node:http";
 import https from "node:https";
+import { URL } from "node:url"; // jsdom replaces the global one.
 import type { ClientOptions } from "../model/options.js";
 import { monotonicClock } from "../time/clock.js";
 import { Certificates } from "./certificates.js";

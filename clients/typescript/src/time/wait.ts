@@ -1,7 +1,7 @@
 /** Waits that follow the client's clock and can be cancelled. */
 
-import { setMaxListeners } from "node:events";
 import type { Clock } from "./clock.js";
+import { allowManyListeners } from "./signals.js";
 import { afterIo, clearTimeout, onLongTurn, setTimeout } from "./timers.js";
 
 /** Timers stop during a suspension, so a wait reads the clock this often. */
@@ -60,7 +60,7 @@ const families = new WeakMap<AbortSignal, { children: Set<AbortController>; abor
 /** Aborts when a parent does. Unlike with `AbortSignal.any`, an aborted child leaves nothing at its parents. */
 export function childController(...parents: (AbortSignal | undefined)[]): AbortController {
   const child = new AbortController();
-  setMaxListeners(0, child.signal);
+  allowManyListeners(child.signal);
   for (const parent of parents) {
     if (parent?.aborted) child.abort(parent.reason);
     if (parent && !child.signal.aborted) follow(parent, child);

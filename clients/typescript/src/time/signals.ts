@@ -1,0 +1,28 @@
+/**
+ * Operations on signals that also work under jsdom and happy-dom. These replace the global `AbortSignal` with a class
+ * that Node's functions reject.
+ */
+
+import { getEventListeners, setMaxListeners } from "node:events";
+
+/** The signals of Jest 29's jsdom do not have this method. */
+export function throwIfAborted(signal: AbortSignal | undefined): void {
+  if (signal?.aborted) throw signal.reason;
+}
+
+export function allowManyListeners(signal: AbortSignal): void {
+  try {
+    setMaxListeners(0, signal);
+  } catch {
+    // Only Node's own signals have a limit.
+  }
+}
+
+/** Returns none for a signal that is not Node's own. */
+export function abortListeners(signal: AbortSignal): unknown[] {
+  try {
+    return getEventListeners(signal, "abort");
+  } catch {
+    return [];
+  }
+}
