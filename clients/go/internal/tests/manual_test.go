@@ -63,6 +63,9 @@ func TestManualWorksFromAnotherModule(t *testing.T) {
 	}
 	program, tests := blocks("go")[0], fragments
 	for i, block := range blocks("go")[1:] {
+		if strings.Contains(block, "cron.New()") {
+			block += "scheduler.Entries()[0].Job.Run()\n" // Instead of waiting for the night.
+		}
 		if !strings.HasPrefix(block, "func Test") {
 			block = fmt.Sprintf("func TestBlock%d(t *testing.T) { runBlock(t, func(ctx context.Context, locks *holdfast.Client) error {\n%sreturn nil }) }\n", i, block)
 		}
