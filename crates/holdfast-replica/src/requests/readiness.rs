@@ -270,9 +270,9 @@ impl<R: Runtime> Components<R> {
             self.clock.wall_clock_ahead_ms().filter(|ahead| ahead.unsigned_abs() > CLOCK_SKEW_WARNING_MS)?;
         let way = if ahead > 0 { "ahead of" } else { "behind" };
         Some(format!(
-            "this node's wall clock is {} {way} the leader's: leases are not affected, but times in the \
-             history and in logs are wrong, and certificates may be rejected. Check the node's time \
-             synchronisation",
+            "this node's wall clock is {} {way} the leader's: times in the history and in logs are \
+             wrong, and certificates may be rejected. To correct it safely, follow \
+             docs/operate/alerts.md#holdfastwallclockoff",
             format_ms(ahead.unsigned_abs())
         ))
     }
