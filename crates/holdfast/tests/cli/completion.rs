@@ -1,5 +1,7 @@
 //! When `holdfast lock --once` records a run as complete.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::json;
 
 use crate::fake::{Reply, agree, problem};
@@ -84,6 +86,22 @@ async fn a_job_that_finishes_despite_the_signal_can_complete_the_run_itself() {
     let child = jobs.lock(&ONCE, &script).spawn().unwrap();
     assert_eq!((jobs.terminate(child).await, releases(&jobs)), (0, vec![true, false]));
     assert!(!jobs.stderr().contains("holdfast:"), "{}", jobs.stderr());
+}
+
+#[tokio::test]
+async fn a_renewal_after_the_end_of_a_job_that_released_its_lock_does_not_change_the_status() {
+    let (jobs, has_ended) = (Jobs::new().await, AtomicBool::new(false));
+    jobs.fake.now(move |seen| match seen.action.as_str() {
+        "attempt" => {
+            has_ended.store(true, Ordering::SeqCst);
+            Reply::Hang
+        }
+        "renew" if has_ended.load(Ordering::SeqCst) => problem(409, "lease_released"),
+        _ => agree(seen, 3_000),
+    });
+    let script = format!("trap 'echo > @end' TERM; {WORK}; $HOLDFAST release $HOLDFAST_LOCK --done");
+    let child = jobs.lock(&[&ONCE[..], &["--ttl", "3s"]].concat(), &script).spawn().unwrap();
+    assert_eq!(jobs.terminate(child).await, 0, "{}", jobs.stderr());
 }
 
 /// A cluster that grants and renews the lock, but gives this reply to every release.

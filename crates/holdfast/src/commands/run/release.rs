@@ -65,6 +65,8 @@ impl Release {
         };
         let problem = match released {
             Some(Ok(())) => return None,
+            // The job has released the lock itself, and a renewal found that out after the job had ended.
+            Some(Err(ReleaseError::Lost(LossReason::Released))) if was_held => return None,
             // The command ended in time, so a late release only matters if it had a run to complete.
             Some(Err(ReleaseError::Lost(LossReason::Deadline | LossReason::MaxHold))) => match self {
                 Self::Done => "the release was not confirmed before the end of the lease".into(),
