@@ -134,7 +134,7 @@ fn advice(code: ErrorCode) -> &'static str {
              delay_ms, min_hold_ms, max_hold_ms and once, or use a new token."
         }
         ErrorCode::NoSuchCandidate => "The current leader remains in place.",
-        ErrorCode::AlreadyDone => "Skip this run.",
+        ErrorCode::AlreadyDone => "Do not repeat the completed run.",
         ErrorCode::Deadlock => {
             "Nothing was changed. Release any of these locks that you hold and acquire them again, in a single \
              request if possible."

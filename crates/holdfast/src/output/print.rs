@@ -56,7 +56,7 @@ pub(crate) fn released_done(outcome: &Released) -> String {
     let done = match outcome.done {
         true => "the run is recorded as done for this period",
         false => {
-            "the run is not recorded as done: the lock was acquired without --once, or the period is over"
+            "the run is not recorded as done for later requests: the lock was acquired without --once, or the period is over"
         }
     };
     format!("{}; {done}", released(outcome))

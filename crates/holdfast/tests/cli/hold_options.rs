@@ -137,7 +137,7 @@ async fn release_says_when_it_takes_effect_and_whether_it_counts() {
         (
             "",
             &["--done"],
-            "released db (fence 7); the run is not recorded as done: the lock was acquired without --once, or the period is over",
+            "released db (fence 7); the run is not recorded as done for later requests: the lock was acquired without --once, or the period is over",
         ),
     ] {
         let body = released(more);
