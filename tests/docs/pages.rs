@@ -82,6 +82,20 @@ async fn the_scheduled_job_of_the_page_runs_once() {
 }
 
 #[tokio::test]
+async fn the_job_of_the_page_completes_its_run_despite_a_signal() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let block = |containing| block_of("docs/guide/scheduled-jobs.md", "sh", containing);
+    // The work signals `holdfast lock`. It also signals its own script, because a forwarded signal could come too late.
+    let work = "#!/bin/sh\nkill $(cut -d ' ' -f 4 /proc/$PPID/stat) $PPID\necho sent >>log";
+    for (name, script) in [("invoices.sh", block("#!/bin/sh").as_str()), ("send-invoices", work)] {
+        terminal.run(&format!("cat >{name} <<'END'\n{script}\nEND\nchmod +x {name}"), "").unwrap();
+    }
+    let line = block("./invoices.sh");
+    terminal.run(&format!("{{\n{line}\n{line}\n}} >/dev/null; cat log"), "sent\n").unwrap();
+}
+
+#[tokio::test]
 async fn the_script_of_the_page_locks_itself() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
