@@ -24,6 +24,8 @@ struct State {
     used_in: Poll,
     /// Whether a Redis client could acquire the lock.
     is_free: bool,
+    /// How many polls in a row have found the lock free, with no native use since the poll before.
+    idle_polls: Poll,
 }
 
 /// The locks to check in a poll, and for each whether native use has refused a client at this node since the last poll.
@@ -55,9 +57,14 @@ impl NativeUse {
                 if before.is_none() {
                     polls = self.seqs.len();
                 }
-                self.locks.insert(key, State { used_in, is_free: found == Found::Absent });
+                let idle_polls = before.map_or(0, |state| state.idle_polls);
+                self.locks.insert(key, State { used_in, is_free: found == Found::Absent, idle_polls });
             }
             self.note_events(events, polls);
+            for state in self.locks.values_mut() {
+                let is_idle = state.is_free && state.used_in < self.poll;
+                state.idle_polls = if is_idle { state.idle_polls + 1 } else { 0 };
+            }
         }
         self.seqs.push_front(events.seq());
         self.seqs.truncate(LOOK_BACK as usize);
@@ -76,9 +83,10 @@ impl NativeUse {
         self.locks.get(key).is_some_and(|state| state.is_free)
     }
 
-    /// Whether the lock is free, and was in native use after `poll`.
-    pub(super) fn is_freed_after(&self, key: &Key, poll: Poll) -> bool {
-        self.locks.get(key).is_some_and(|state| state.is_free && state.used_in > poll)
+    /// Whether the lock was in native use after `poll`, is free now, and has been idle for at least `idle_polls`.
+    pub(super) fn is_freed_after(&self, key: &Key, poll: Poll, idle_polls: Poll) -> bool {
+        let state = self.locks.get(key);
+        state.is_some_and(|state| state.is_free && state.used_in > poll && state.idle_polls >= idle_polls)
     }
 
     /// Notes the native events that the last `polls` polls have found.

@@ -148,13 +148,24 @@ impl Sleepers {
         if !forced.is_empty() {
             table.refusals.iter_mut().for_each(|refusal| refusal.is_forced |= is_forced(&refusal.key));
         }
-        for Sleeper { sleep, signalled_in, .. } in table.locks.values_mut().flat_map(BTreeMap::values_mut) {
-            let is_freed = sleep.locks.iter().any(|key| native.is_freed_after(key, *signalled_in));
-            if is_freed {
-                *signalled_in = native.poll();
-            }
-            if is_freed || sleep.locks.iter().any(is_forced) {
-                (sleep.wake)();
+        for sleepers in table.locks.values_mut() {
+            // python-redis-lock restarts its timeout at each signal, so a pop is woken only if it is likely to get the
+            // lock: the oldest after one idle poll, and the others if the lock is still free at the next.
+            let mut pop_idle_polls = 1;
+            for Sleeper { sleep, signalled_in, .. } in sleepers.values_mut() {
+                let is_pop = sleep.method == WaitMethod::Blocked;
+                let idle_polls = if is_pop { pop_idle_polls } else { 0 };
+                let is_freed =
+                    sleep.locks.iter().any(|key| native.is_freed_after(key, *signalled_in, idle_polls));
+                if is_freed {
+                    *signalled_in = native.poll();
+                }
+                if is_freed && is_pop {
+                    pop_idle_polls = 2;
+                }
+                if is_freed || sleep.locks.iter().any(is_forced) {
+                    (sleep.wake)();
+                }
             }
         }
     }

@@ -55,13 +55,21 @@ impl Node {
     }
 
     fn sleep(&self, connection: u64) -> Sleeping {
+        self.sleep_with(WaitMethod::Subscribed, connection)
+    }
+
+    fn pop(&self, connection: u64) -> Sleeping {
+        self.sleep_with(WaitMethod::Blocked, connection)
+    }
+
+    fn sleep_with(&self, method: WaitMethod, connection: u64) -> Sleeping {
         let signals = self.signals.clone();
         let wake = Box::new(move || {
             signals.fetch_add(1, Ordering::Relaxed);
         });
         // The second name is always free, like `{a}` for Redisson's lock `a`.
         let locks = vec![Key::of_lock(&lock()), Key::new(0, b"{app:job}").unwrap()];
-        let sleep = Sleep { owner: Owner::default(), connection, method: WaitMethod::Blocked, locks, wake };
+        let sleep = Sleep { owner: Owner::default(), connection, method, locks, wake };
         self.sleepers.begin(sleep).unwrap()
     }
 
@@ -135,9 +143,32 @@ fn a_connection_that_blocks_again_is_not_signalled_twice() {
     let mut node = Node::new();
     node.acquire(1);
     node.release(1);
-    for signals in [1, 0] {
-        let _sleeping = node.sleep(1);
+    for signals in [0, 1, 0] {
+        let _sleeping = node.pop(1);
         assert_eq!(node.poll(), signals);
+    }
+}
+
+#[test]
+fn a_pop_is_not_woken_in_the_short_gaps_of_a_native_worker() {
+    let mut node = Node::new();
+    let _sleeping = node.pop(1);
+    for holder in 1..5 {
+        node.acquire(holder);
+        node.release(holder);
+        assert_eq!(node.poll(), 0);
+    }
+    assert_eq!([node.poll(), node.poll()], [1, 0]);
+}
+
+#[test]
+fn only_one_pop_is_woken_unless_the_lock_stays_free() {
+    let mut node = Node::new();
+    let _sleeping = [1, 2, 3].map(|connection| node.pop(connection));
+    for (holder, signals) in [(1, &[0, 1][..]), (2, &[0, 1, 2, 0])] {
+        node.acquire(holder);
+        node.release(holder);
+        assert_eq!(Vec::from_iter(signals.iter().map(|_| node.poll())), signals);
     }
 }
 
