@@ -118,7 +118,7 @@ async fn a_release_that_completes_a_run_is_retried_until_the_deadline_or_a_signa
     let is_retrying = async |jobs: &Jobs| {
         until("the notice", || jobs.stderr().contains("retrying").then_some(())).await;
     };
-    let recovers = async |reply: Reply| {
+    let recovers = async |reply: Reply, loss: Option<&'static str>| {
         let jobs = releasing_with(reply, 60_000).await;
         let options = ["--once", "1h", "--quiet", "--timeout", "2s", "--signal-main-only"];
         let child = jobs.lock(&options, "trap '' HUP; kill -HUP $PPID").spawn().unwrap();
@@ -128,10 +128,10 @@ async fn a_release_that_completes_a_run_is_retried_until_the_deadline_or_a_signa
             (jobs.fake.seen("release").pop().unwrap().at - first).as_secs().checked_sub(6)
         })
         .await;
-        jobs.fake.now(|seen| agree(seen, 60_000));
+        jobs.fake.now(move |seen| loss.map_or_else(|| agree(seen, 60_000), |code| problem(409, code)));
         assert_eq!(status(child).await, 0);
         assert!(
-            !releases(&jobs).contains(&false) && !jobs.stderr().contains(MAY_REPEAT),
+            !releases(&jobs).contains(&false) && jobs.stderr().contains(MAY_REPEAT) == loss.is_some(),
             "{}",
             jobs.stderr()
         );
@@ -156,8 +156,9 @@ async fn a_release_that_completes_a_run_is_retried_until_the_deadline_or_a_signa
         assert!(!jobs.stderr().contains("retrying"), "{}", jobs.stderr());
     };
     tokio::join!(
-        recovers(problem(503, "no_leader")),
-        recovers(Reply::Body(404, "<html>".into())),
+        recovers(problem(503, "no_leader"), None),
+        recovers(problem(503, "no_leader"), Some("lease_forced")),
+        recovers(Reply::Body(404, "<html>".into()), None),
         reaches_the_deadline("2s"),
         reaches_the_deadline("10s"),
         is_signalled,
@@ -167,7 +168,11 @@ async fn a_release_that_completes_a_run_is_retried_until_the_deadline_or_a_signa
 
 #[tokio::test]
 async fn a_rejected_release_is_not_retried() {
-    for (reply, expected) in [(problem(403, "forbidden"), 0), (problem(409, "lease_forced"), 76)] {
+    for (reply, expected) in [
+        (problem(403, "forbidden"), 0),
+        (problem(409, "lease_expired"), 0),
+        (problem(409, "lease_forced"), 76),
+    ] {
         let jobs = releasing_with(reply, 60_000).await;
         assert_eq!(
             (status(jobs.lock(&ONCE, "true").spawn().unwrap()).await, releases(&jobs)),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_client::api::AttemptState;
 use holdfast_client::{Client, Guard, LossReason, ReleaseError};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::signals::Signals;
 use super::supervision::Ended;
@@ -56,7 +56,7 @@ impl Release {
         guard: &mut Guard,
         signals: &mut Signals,
     ) -> Option<LossReason> {
-        let was_held = guard.is_held();
+        let (was_held, start) = (guard.is_held(), Instant::now());
         let released = match self {
             Self::Plain => timeout(TIMEOUT, guard.release()).await.ok(),
             Self::Late => timeout(LATE_TIMEOUT, guard.release()).await.ok(),
@@ -72,6 +72,14 @@ impl Release {
                 Self::Done => "the release was not confirmed before the end of the lease".into(),
                 Self::Plain | Self::Late | Self::Interrupted(_) => return None,
             },
+            // A lease that was valid at the job's end has expired since. Any other loss may have happened during the retries.
+            Some(Err(ReleaseError::Lost(reason)))
+                if self == Self::Done
+                    && was_held
+                    && (reason == LossReason::Expired || start.elapsed() > TIMEOUT) =>
+            {
+                format!("the lock was lost before the release was confirmed ({reason})")
+            }
             Some(Err(ReleaseError::Lost(reason))) => {
                 if was_held {
                     note(&format!("the lock was lost while the command ran ({reason})"));
