@@ -39,6 +39,8 @@ pub(crate) struct BootTracker<R: Runtime> {
     pub(crate) consensus: Arc<Consensus<R>>,
     pub(crate) storage: Arc<Storage>,
     pub(crate) leaders_logs: LeadersLogs,
+    /// What each peer presented on the last connection that this node opened to it.
+    pub(crate) dialled: Mutex<BTreeMap<NodeId, Hello>>,
 }
 
 impl<R: Runtime> BootTracker<R> {
@@ -72,6 +74,28 @@ impl<R: Runtime> BootTracker<R> {
             lineage.learn_ancestors(&hello.ancestors) || leads
         });
         Ok(())
+    }
+
+    pub(crate) fn note_dialled(&self, hello: &Hello) {
+        self.dialled.lock().expect("the mutex is not poisoned").insert(hello.node, hello.clone());
+    }
+
+    /// Records the boots of this leader's followers, whose connections may be older than its election.
+    ///
+    /// Only the copy at the member's own address counts, and only once that member has stored this leader's entries.
+    /// Recording a copy that has merely called this node, or has stopped since, would bar the real member.
+    pub(crate) fn record_followers(&self) {
+        let dialled = self.dialled.lock().expect("the mutex is not poisoned").clone();
+        for Hello { node, storage, boot, boots, .. } in dialled.into_values() {
+            let follows = self.consensus.leadership.stored_at(node).is_some();
+            self.storage.lineage.change(|lineage| {
+                let is_new = follows && lineage.compare_boot(node, storage, boot, &boots) == BootOrder::Later;
+                if is_new {
+                    lineage.note_peer(node, storage, boot, &boots);
+                }
+                is_new
+            });
+        }
     }
 
     /// The reason to stop, if a peer knows a boot of this data directory that the directory has no record of.

@@ -159,11 +159,18 @@ impl<R: Runtime> Bootstrap<R> {
         Err(RequestError::NoLeader(format!("the cluster cannot start: {what}")))
     }
 
-    /// Periodically copies the members' last boots from the leader.
+    /// Periodically copies the members' last boots from the leader, or completes them if this node leads.
     pub(crate) async fn sync_boots(self: Arc<Self>) {
         loop {
             R::sleep(FOLLOW_EVERY).await;
-            let Leader::Other(leader) = self.consensus.leadership.leader() else { continue };
+            let leader = match self.consensus.leadership.leader() {
+                Leader::Other(leader) => leader,
+                Leader::Me(_) => {
+                    self.boots.record_followers();
+                    continue;
+                }
+                Leader::Nobody(_) => continue,
+            };
             let Ok(mut last_boots) = self.introduction_of(&leader).await.map(|intro| intro.last_boots) else {
                 continue;
             };

@@ -110,7 +110,11 @@ impl Peering {
         match lane {
             PeerLane::Inquiry => Ok(None),
             _ if planted(Bug::OtherClusterLetIn) => Ok(None),
-            _ => self.admit(ours, theirs, Side::Opener).map(Some),
+            _ => {
+                let version = self.admit(ours, theirs, Side::Opener)?;
+                self.directory.on_dialled(theirs);
+                Ok(Some(version))
+            }
         }
     }
 

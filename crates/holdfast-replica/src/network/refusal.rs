@@ -133,6 +133,11 @@ pub trait PeerDirectory: Send + Sync + 'static {
         false
     }
 
+    /// Called when this node has opened a connection to a peer and accepted it, except for an inquiry. Must not block.
+    fn on_dialled(&self, hello: &Hello) {
+        let _ = hello;
+    }
+
     /// Called when a node of another cluster is seen. Must not block.
     fn on_other_cluster(&self, node: NodeId, ancestry: &ClusterAncestry) {
         let _ = (node, ancestry);

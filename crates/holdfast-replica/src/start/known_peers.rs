@@ -78,6 +78,12 @@ impl<R: Runtime> PeerDirectory for KnownPeers<R> {
         self.inner().is_some_and(|inner| inner.consensus.membership().addr(node).is_some())
     }
 
+    fn on_dialled(&self, hello: &Hello) {
+        if let Some(inner) = self.inner() {
+            inner.boots.note_dialled(hello);
+        }
+    }
+
     fn on_other_cluster(&self, node: NodeId, ancestry: &ClusterAncestry) {
         if let Some(inner) = self.inner() {
             inner.other_clusters.note_other_cluster(node, ancestry);

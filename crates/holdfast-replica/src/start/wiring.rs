@@ -295,6 +295,7 @@ async fn assemble<R: Runtime>(
         consensus: consensus.clone(),
         storage: storage.clone(),
         leaders_logs: LeadersLogs::default(),
+        dialled: Mutex::default(),
     });
     let bootstrap = Arc::new(Bootstrap {
         node: node.clone(),

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use holdfast_core::{ClusterVersion, VersionRange};
 use holdfast_replica::leader::Promotion;
+use holdfast_replica::runtime::Timing;
 use holdfast_replica::start::{self, NodeOptions, NodeReplica, OpenError, StartMode};
 
 /// The nodes' data directories and addresses, which persist across restarts.
@@ -16,12 +17,14 @@ pub(crate) struct Machines {
     pub(crate) announces: bool,
     /// The nodes that start with a cap on the cluster version.
     pub(crate) caps: BTreeMap<u64, ClusterVersion>,
+    pub(crate) timing: Timing,
 }
 
 impl Machines {
     pub(crate) fn of(count: u64) -> Self {
         let members = (1..=count).map(|id| (id, test_support::reserve_port(Ipv4Addr::LOCALHOST))).collect();
-        Self { directory: tempfile::tempdir().unwrap(), members, announces: false, caps: BTreeMap::new() }
+        let directory = tempfile::tempdir().unwrap();
+        Self { directory, members, announces: false, caps: BTreeMap::new(), timing: Timing::default() }
     }
 
     pub(crate) fn data_dir(&self, id: u64) -> PathBuf {
@@ -81,6 +84,7 @@ impl Machines {
             promotion,
             announced: self.announces.then(|| at.to_string()),
             initial_cluster,
+            timing: self.timing,
             version: format!("supports {supported_versions}"),
             supported_versions,
             ..NodeOptions::for_tests(id, self.data_dir(id), TcpListener::bind(at).unwrap())

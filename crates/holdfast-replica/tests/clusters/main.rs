@@ -10,6 +10,7 @@ mod access;
 mod alone;
 mod calls;
 mod comparison;
+mod copies;
 mod distance;
 mod forwarding;
 mod in_memory;

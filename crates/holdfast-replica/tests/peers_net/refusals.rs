@@ -276,6 +276,31 @@ async fn nodes_of_two_clusters_exchange_their_ancestry() {
     assert_eq!(*at_new.0.lock().unwrap(), [(1, ClusterAncestry { cluster: 7, ancestors: vec![] })]);
 }
 
+/// Records the nodes that it has dialled.
+#[derive(Default)]
+struct Dialled(Mutex<Vec<NodeId>>);
+
+impl PeerDirectory for Dialled {
+    fn check(&self, _: &Hello) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    fn on_dialled(&self, hello: &Hello) {
+        self.0.lock().unwrap().push(hello.node);
+    }
+}
+
+#[test]
+fn a_caller_an_inquiry_or_a_refused_peer_does_not_count_as_dialled() {
+    let dialled = Arc::new(Dialled::default());
+    let ours = Peering::new(identity(1, Some(7)), dialled.clone());
+    peering(2).greet(&ours, PeerLane::Consensus).unwrap();
+    ours.greet(&peering(3), PeerLane::Inquiry).unwrap();
+    ours.greet(&strict_peering(identity(4, Some(8))), PeerLane::Consensus).unwrap_err();
+    ours.greet(&peering(5), PeerLane::Consensus).unwrap();
+    assert_eq!(*dialled.0.lock().unwrap(), [5]);
+}
+
 #[tokio::test]
 async fn a_nodes_cluster_id_cannot_change_once_set() {
     let node = identity(1, None);
