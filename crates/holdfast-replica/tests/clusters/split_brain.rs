@@ -117,7 +117,11 @@ async fn a_moved_cluster_notices_its_old_machines_even_after_a_restart() {
     for node in &moved {
         let place = format!("node 2's data directory runs at its former address {}", old.members[1].1);
         eventually("a moved node knows", async || warning(node).contains(&place).then_some(())).await;
-        assert_eq!(node.cluster().await.health.status, HealthStatus::Degraded);
+        // During an election, the status is `Down`.
+        let health = eventually("it has a leader", async || {
+            Some(node.cluster().await.health).filter(|health| health.status != HealthStatus::Down)
+        });
+        assert_eq!(health.await.status, HealthStatus::Degraded);
     }
     for node in &left_behind {
         eventually("an old node knows", async || warning(node).contains("split brain").then_some(())).await;
