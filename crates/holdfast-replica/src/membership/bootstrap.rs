@@ -159,7 +159,7 @@ impl<R: Runtime> Bootstrap<R> {
         Err(RequestError::NoLeader(format!("the cluster cannot start: {what}")))
     }
 
-    /// Periodically copies the members' last boots from the leader, or completes them if this node leads.
+    /// Periodically copies the members' last boots from the leader. The leader records any that it has missed.
     pub(crate) async fn sync_boots(self: Arc<Self>) {
         loop {
             R::sleep(FOLLOW_EVERY).await;
