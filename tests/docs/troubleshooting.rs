@@ -1,6 +1,6 @@
 //! Runs the commands of the troubleshooting page, and provokes the main errors that it quotes.
 
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_tests::{Cluster, LoopbackHost, PATIENCE, Setup, eventually};
 use tempfile::TempDir;
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 
 use crate::files;
 

@@ -2,7 +2,6 @@
 #![allow(clippy::unwrap_used, reason = "a test may")]
 
 mod alerts;
-mod api_types;
 mod codes;
 mod dependencies;
 mod docker_context;

@@ -135,11 +135,10 @@ pub struct ForceLeft {
 
 /// What an owner holds and waits for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = OwnerHolds))]
-#[non_exhaustive]
-pub struct OwnerStatus {
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct OwnerHolds {
     /// The first holds, by name.
-    pub holds: Vec<OwnerHoldStatus>,
+    pub holds: Vec<OwnerHold>,
     /// How many holds there are.
     pub holds_total: u64,
     /// How many of them are still renewed.
@@ -161,23 +160,10 @@ pub struct OwnerStatus {
     pub redis_connections: Option<u64>,
 }
 
-/// One hold of an owner.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct OwnerHold {
-    /// The lock.
-    pub name: String,
-    /// The full owner label.
-    pub owner: String,
-    /// The fence of the hold.
-    pub fence: u64,
-}
-
 /// One hold of an owner, and whether it is still renewed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
-pub struct OwnerHoldStatus {
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = OwnerHoldStatus))]
+pub struct OwnerHold {
     /// The lock.
     pub name: String,
     /// The full owner label.
@@ -191,7 +177,7 @@ pub struct OwnerHoldStatus {
     pub renewed_ms_ago: Option<u64>,
 }
 
-impl From<&OwnedHold> for OwnerHoldStatus {
+impl From<&OwnedHold> for OwnerHold {
     fn from(hold: &OwnedHold) -> Self {
         let (renewal, renewed_ms_ago) = match hold.renewal {
             RenewalState::Renewed { ago_ms } => ("renewed", Some(ago_ms)),

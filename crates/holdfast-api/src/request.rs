@@ -119,7 +119,7 @@ impl Validate for AcquireRequest {
             owner: self.owner()?,
             ttl: self.ttl()?,
             share: self.share()?,
-            options: self.terms()?,
+            options: self.options()?,
         })
     }
 }
@@ -149,7 +149,7 @@ impl AcquireRequest {
     }
 
     /// The options of the hold, validated.
-    pub fn terms(&self) -> Result<HoldOptions, InvalidArgument> {
+    pub fn options(&self) -> Result<HoldOptions, InvalidArgument> {
         let (delay_ms, min_hold_ms) = (self.delay_ms.unwrap_or(0), self.min_hold_ms.unwrap_or(0));
         let period_ms = self.once.map(|once| once.period_ms);
         HoldOptions::new(delay_ms, min_hold_ms, self.max_hold_ms, period_ms).map_err(|error| match error {

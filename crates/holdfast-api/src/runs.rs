@@ -74,7 +74,6 @@ impl ClearRunsRequest {
 /// One page of completed runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
 pub struct RunList {
     /// The runs, by name. A page can be empty even if more pages follow.
     pub runs: Vec<CompletedRun>,
@@ -89,7 +88,6 @@ pub struct RunList {
 /// A completed run whose period has not ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
 pub struct CompletedRun {
     /// The lock.
     pub name: String,
@@ -118,7 +116,6 @@ impl From<(LockName, DoneView)> for CompletedRun {
 /// A completed run that an operator has cleared.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
 pub struct RunCleared {
     /// The lock.
     pub name: String,
@@ -129,7 +126,6 @@ pub struct RunCleared {
 /// The result of one step of clearing many runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
 pub struct RunsCleared {
     /// How many runs this request has cleared.
     pub cleared: u64,

@@ -1,6 +1,4 @@
 //! The migration from an old Redis, which is called the upstream.
-//!
-//! These types have all current fields, and can gain more. The crate's root and `latest` have those of version 0.4.
 
 use std::collections::BTreeSet;
 
@@ -15,10 +13,10 @@ use crate::validate::Validate;
 
 const PATTERNS_MAX: usize = 32;
 const PATTERN_LEN_MAX: usize = 256;
-pub(crate) const PATTERNS: Spec = Spec::of(FieldKind::Texts("key patterns")).len(1, PATTERNS_MAX);
+const PATTERNS: Spec = Spec::of(FieldKind::Texts("key patterns")).len(1, PATTERNS_MAX);
 const OBSERVE_MS_MAX: u64 = 60_000;
-pub(crate) const OBSERVE: Spec = Spec::millis(0, OBSERVE_MS_MAX);
-pub(crate) const FLAG: Spec = Spec::of(FieldKind::Flag);
+const OBSERVE: Spec = Spec::millis(0, OBSERVE_MS_MAX);
+const FLAG: Spec = Spec::of(FieldKind::Flag);
 const DATABASE_LIST: Spec = Spec::of(FieldKind::Json("a list of one or more database numbers from 0 to 15"));
 const MISSING: Spec = Spec::of(FieldKind::Word(&["write", "drop"])).schema::<MissingKeys>();
 
@@ -53,7 +51,6 @@ impl From<Phase> for RedisStore {
 /// The state of the migration from Redis.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
 pub struct RedisStatus {
     /// Which store serves Redis commands.
     pub store: RedisStore,
@@ -111,7 +108,6 @@ pub struct RedisNode {
 /// The result of a take-over or a hand-back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
 pub struct RedisSwitched {
     /// Which store serves Redis commands.
     pub store: RedisStore,
@@ -139,7 +135,6 @@ impl RedisSwitched {
 /// Keys of one database that a switch treats alike.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-#[non_exhaustive]
 pub struct KeyGroup {
     /// `copy` to the cluster; `create`, `overwrite`, `delete` or `leave` at the old Redis; or `drop`, if only the cluster has them.
     pub action: String,
@@ -164,7 +159,6 @@ impl KeyGroup {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum MissingKeys {
     /// Writes the key back, assuming that Redis lost it.
     Write,
@@ -231,7 +225,7 @@ impl Validate for TakeOverRequest {
     }
 }
 
-pub(crate) fn check_take_over(patterns: &[String], observe_ms: Option<u64>) -> Result<(), InvalidArgument> {
+fn check_take_over(patterns: &[String], observe_ms: Option<u64>) -> Result<(), InvalidArgument> {
     let is_valid = |pattern: &String| (1..=PATTERN_LEN_MAX).contains(&pattern.len());
     if !(1..=PATTERNS_MAX).contains(&patterns.len()) || !patterns.iter().all(is_valid) {
         let what = format_args!("must have 1 to {PATTERNS_MAX} patterns of 1 to {PATTERN_LEN_MAX} bytes");

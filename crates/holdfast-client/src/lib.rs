@@ -52,7 +52,6 @@ mod time;
 
 pub use calls::cluster::BackupStream;
 pub use calls::events::{Watch, WatchItem};
-pub use calls::probe::{status_of, text_of};
 pub use client::{Client, ClientBuilder};
 pub use environment::FromEnvError;
 pub use guards::election::{Election, OBSERVE_EVERY, Observer};
@@ -76,13 +75,3 @@ pub use model::response::Answer;
 pub use time::clock::{Clock, Moment};
 pub use time::margin::safety_margin;
 pub use time::schedule::{schedule_period, schedule_tolerance};
-
-// The old names of enums are re-exports, because `use Standing::Held` does not compile with a type alias.
-#[deprecated(note = "renamed to `LeaseState`")]
-pub use LeaseState as Standing;
-#[deprecated(note = "renamed to `WatchItem`")]
-pub use WatchItem as Watched;
-
-/// The old name of [`HoldOptions`].
-#[deprecated(note = "renamed to `HoldOptions`")]
-pub type Terms = HoldOptions;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use axum::Router;
 use futures_util::future::BoxFuture;
-use holdfast_api::latest::JoinRequest;
+use holdfast_api::JoinRequest;
 use holdfast_core::VersionRange;
 use holdfast_service::node::{NodeOptions, StartMode};
 use holdfast_service::redis::upstream::Upstream;
@@ -427,7 +427,7 @@ mod tests {
             Request::get("/handler").header("x-request-id", "7").extension(Arc::<HttpConnection>::default());
         let response = router.oneshot(request.body(String::new()).unwrap()).await.unwrap();
         let body = axum::body::to_bytes(response.into_body(), usize::MAX).await.unwrap();
-        let problem: holdfast_api::latest::Problem = serde_json::from_slice(&body).unwrap();
+        let problem: holdfast_api::Problem = serde_json::from_slice(&body).unwrap();
         assert_eq!((problem.status, problem.request_id.as_deref()), (500, Some("7")));
     }
 }

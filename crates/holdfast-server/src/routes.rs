@@ -29,7 +29,7 @@ use axum::http::header::CONNECTION;
 use axum::http::{HeaderMap, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
-use holdfast_api::latest::ErrorCode::{self, *};
+use holdfast_api::ErrorCode::{self, *};
 use holdfast_service::Operation;
 use utoipa_axum::router::UtoipaMethodRouterExt;
 use utoipa_axum::routes;

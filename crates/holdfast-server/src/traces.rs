@@ -8,7 +8,7 @@ mod exporter;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_service::node::request_timing::{Step, StepKind};
 use holdfast_tls::Certificates;
 use hyper::HeaderMap;

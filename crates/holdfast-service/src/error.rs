@@ -1,6 +1,6 @@
 //! The error type of all operations: a code, and a message that says what happened and what to do.
 
-use holdfast_api::latest::{ErrorCode, HeldBy, InvalidArgument, Problem};
+use holdfast_api::{ErrorCode, HeldBy, InvalidArgument, Problem};
 use holdfast_core::{HolderSummary, Rejection, format_ms};
 use holdfast_replica::backup::BackupFailure;
 use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};

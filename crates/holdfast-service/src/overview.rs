@@ -9,7 +9,7 @@ mod selection;
 
 use std::time::Duration;
 
-use holdfast_api::latest::NodeReport;
+use holdfast_api::NodeReport;
 use holdfast_core::{KeyPrefixes, LockReport, NameRange, Progress, ReportQuery};
 use holdfast_replica::requests::Consistency;
 use holdfast_replica::start::NodeReplica;

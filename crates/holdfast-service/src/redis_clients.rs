@@ -17,7 +17,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use holdfast_api::latest::{RedisClients as OwnerConnections, RedisPortStatus};
+use holdfast_api::{RedisClients as OwnerConnections, RedisPortStatus};
 use holdfast_core::{LockName, RedisWaiter, RedisWaiters, covers_owner};
 use holdfast_replica::start::NodeReplica;
 use parking_lot::Mutex;

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
-use holdfast_api::latest::JoinRequest;
+use holdfast_api::JoinRequest;
 use holdfast_core::LockTable;
 use holdfast_replica::network::PeerStats;
 use holdfast_replica::requests::{CheckKind, Consistency, NodeStatus, Vitals, Warning};

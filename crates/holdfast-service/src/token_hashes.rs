@@ -3,7 +3,7 @@
 //! Logs, snapshots and backups contain the keys, so their definition never changes. A key is the first 16 bytes of SHA-256 over
 //! a domain and the token. The key of an attempt at one lock also covers the name and its length.
 
-use holdfast_api::latest::{Token, parse_session_id};
+use holdfast_api::{Token, parse_session_id};
 use holdfast_core::{AttemptKey, LockName, Rejection, SessionKey, SessionRef};
 use sha2::{Digest, Sha256};
 

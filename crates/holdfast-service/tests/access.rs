@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that meets a surprise has failed")]
 
 use holdfast_access::ApiKey;
-use holdfast_api::latest::{AcquireRequest, Acquisition, ErrorCode, Grant, Session, Validate};
+use holdfast_api::{AcquireRequest, Acquisition, ErrorCode, Grant, Session, Validate};
 use holdfast_core::{Fence, Intervention, LockName, Owner, Reason, Run, Ttl, WaitKind};
 use holdfast_service::node::NodeOptions;
 use holdfast_service::{
@@ -153,7 +153,7 @@ async fn a_caller_sees_only_its_own_sessions_and_those_with_a_readable_lock() {
         ids.push(node.session(caller, hold).await.id);
     }
     let list = async |caller, after: Option<&str>, limit| {
-        let after = after.and_then(holdfast_api::latest::parse_session_id);
+        let after = after.and_then(holdfast_api::parse_session_id);
         let page = node
             .service
             .list_sessions(&node.context(caller), after, limit, Consistency::Linearizable)

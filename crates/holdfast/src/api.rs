@@ -5,9 +5,8 @@ mod filter;
 
 use std::time::Duration;
 
-use holdfast_api::latest::Token;
+use holdfast_api::Token;
 use holdfast_client::{Answer, CallError, Client, ClientBuilder, Consistency, Credentials, fresh_token};
-use serde::de::DeserializeOwned;
 
 pub(crate) use self::args::{
     ClientArgs, ConnectionArgs, CredentialArgs, OutputArgs, ReadArgs, parse_list_limit,
@@ -21,19 +20,19 @@ use crate::process::runtime;
 const ACCESS_CHECK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Makes the call, and prints the response or returns the failure.
-pub(crate) fn call_and_print<T, U: DeserializeOwned>(
+pub(crate) fn call_and_print<T>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
-    text: impl Fn(&U) -> String,
+    text: impl Fn(&T) -> String,
 ) -> Result<(), Failure> {
     call(future, how, text)?.map_err(|error| Failure::of_call(&error))
 }
 
 /// Like [`call_and_print`], for a read that has `--stale`.
-pub(crate) fn read<T, U: DeserializeOwned>(
+pub(crate) fn read<T>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
-    text: impl Fn(&U) -> String,
+    text: impl Fn(&T) -> String,
 ) -> Result<(), Failure> {
     let alternative = "Use --stale to read a node's local state without a leader";
     call(future, how, text)?.map_err(|error| match &error {
@@ -52,14 +51,14 @@ pub(crate) fn note_if_stale(read: &ReadArgs, how: &OutputArgs) {
 }
 
 /// Makes the call and prints the response. The caller explains the inner error.
-pub(crate) fn call<T, U: DeserializeOwned>(
+pub(crate) fn call<T>(
     future: impl Future<Output = Result<Answer<T>, CallError>>,
     how: &OutputArgs,
-    text: impl Fn(&U) -> String,
+    text: impl Fn(&T) -> String,
 ) -> Result<Result<(), CallError>, Failure> {
     match runtime::for_client()?.block_on(future) {
         Ok(response) if how.json => output::bytes_and_newline(&response.json)?,
-        Ok(response) => output::line(&text(&response.parse().map_err(|error| Failure::of_call(&error))?))?,
+        Ok(response) => output::line(&text(&response.value))?,
         Err(error) => {
             if let (CallError::Refused(refusal), true) = (&error, how.json) {
                 output::bytes_and_newline(&refusal.json)?;

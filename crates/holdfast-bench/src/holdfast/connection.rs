@@ -6,7 +6,7 @@ use std::io::Write;
 use std::ops::Range;
 use std::time::Duration;
 
-use holdfast_api::latest::Problem;
+use holdfast_api::Problem;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::endpoint::{Endpoint, Stream, explain};

@@ -12,7 +12,6 @@ use crate::model::error::CallError;
 use crate::model::options::{Acquire, Consistency, HoldOptions, Share, Wait, fresh_token};
 use crate::model::response::Answer;
 use crate::time::backoff::{self, Backoff};
-use crate::time::schedule::Interval;
 
 impl Client {
     /// Acquires a lock, or retries an acquire with the same token. The lease is not renewed automatically; use
@@ -21,12 +20,7 @@ impl Client {
     /// Fails with `held` or `wait_timeout` if the lock is busy. A request that got no response may still have acquired the
     /// lock, so retry it with the same token, or release that token.
     pub async fn acquire(&self, name: &str, acquire: &Acquire) -> Result<Answer<Grant>, CallError> {
-        self.acquire_target(&Target::One(lock_name(name)?), acquire, Interval::Tolerant, &mut None).await
-    }
-
-    /// Like [`Client::acquire`], with a [strict](crate::LockRequest::strict) interval of `once`.
-    pub async fn acquire_strict(&self, name: &str, acquire: &Acquire) -> Result<Answer<Grant>, CallError> {
-        self.acquire_target(&Target::One(lock_name(name)?), acquire, Interval::Strict, &mut None).await
+        self.acquire_target(&Target::One(lock_name(name)?), acquire, &mut None).await
     }
 
     /// Acquires all of these locks or none. `acquire.share` is ignored. Metadata, a session and hold options are not supported.
@@ -35,8 +29,7 @@ impl Client {
         locks: &[(&str, Share)],
         acquire: &Acquire,
     ) -> Result<Answer<GrantMany>, CallError> {
-        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, Interval::Tolerant, &mut None)
-            .await
+        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, &mut None).await
     }
 
     /// Stores each token in `in_use` before sending it, so that a caller that cancels can release it.
@@ -44,7 +37,6 @@ impl Client {
         &self,
         target: &Target,
         acquire: &Acquire,
-        interval: Interval,
         in_use: &mut Option<Token>,
     ) -> Result<Answer<T>, CallError> {
         if let (Target::Many(_), Some(detail)) = (target, invalid_for_many(acquire)) {
@@ -61,7 +53,7 @@ impl Client {
             loop {
                 let _permit = admission.next().await?;
                 let token = in_use.insert(acquire.token.clone().unwrap_or_else(fresh_token));
-                match Attempt::new(self, target, token, acquire, interval, &admission).run().await {
+                match Attempt::new(self, target, token, acquire, &admission).run().await {
                     Err(CallError::Refused(refusal))
                         if refusal.is(ErrorCode::Held) && admission.is_polling() =>
                     {
@@ -141,7 +133,7 @@ fn invalid_for_many(acquire: &Acquire) -> Option<&'static str> {
         Some("metadata is not supported when acquiring several locks together")
     } else if acquire.session.is_some() {
         Some("a session is not supported when acquiring several locks together; acquire them one by one")
-    } else if acquire.terms != HoldOptions::default() {
+    } else if acquire.options != HoldOptions::default() {
         Some("a delay, a minimum or maximum hold and a period are only supported for a single lock")
     } else {
         None

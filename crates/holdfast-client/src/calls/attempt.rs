@@ -26,7 +26,6 @@ use crate::model::options::Acquire;
 use crate::model::response::Answer;
 use crate::time::backoff;
 use crate::time::clock::Moment;
-use crate::time::schedule::Interval;
 
 /// How late a resend may be and still keep its place in the queue. A frozen process leaves the queue after that.
 const RESEND_MARGIN: Duration = Duration::from_secs(10);
@@ -39,7 +38,6 @@ pub(super) struct Attempt<'a, T> {
     target: &'a Target,
     token: &'a Token,
     acquire: &'a Acquire,
-    interval: Interval,
     started: Moment,
     /// The time at which the attempt stops waiting in the cluster's queue.
     wait_end: Option<Moment>,
@@ -69,7 +67,6 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
         target: &'a Target,
         token: &'a Token,
         acquire: &'a Acquire,
-        interval: Interval,
         admission: &Admission<'_>,
     ) -> Self {
         Self {
@@ -77,7 +74,6 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             target,
             token,
             acquire,
-            interval,
             started: admission.admitted,
             wait_end: if admission.may_wait() { admission.wait_end } else { Some(admission.admitted) },
             deadline: admission.deadline(),
@@ -162,7 +158,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             (true, false) => self.timeout.min(left),
             (false, _) => wait + RetryPolicy::TIMEOUT_MAX,
         };
-        let request = self.target.acquire(self.acquire.body(token, wait, self.interval));
+        let request = self.target.acquire(self.acquire.body(token, wait));
         let response = Box::pin(async move {
             verify(within(timeout, client.exchange(at, route, &request)).await?, token)
                 .map_err(Failure::Protocol)

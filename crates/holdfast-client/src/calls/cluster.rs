@@ -72,10 +72,4 @@ impl BackupStream {
     pub async fn chunk(&mut self) -> Option<Bytes> {
         next_chunk(&mut self.0, BACKUP_READ_TIMEOUT).await
     }
-
-    /// The old name of [`BackupStream::chunk`].
-    #[deprecated(note = "renamed to `chunk`")]
-    pub async fn piece(&mut self) -> Option<Bytes> {
-        self.chunk().await
-    }
 }

@@ -1,6 +1,6 @@
 //! The common form of the grants of a lock, of several locks and of an election.
 
-use holdfast_api::{Fenced, Grant, GrantMany, Leadership, Token, latest};
+use holdfast_api::{Fenced, Grant, GrantMany, GrantedLock, Leadership, Token};
 use serde::de::DeserializeOwned;
 
 use crate::model::response::Answer;
@@ -17,7 +17,7 @@ pub(crate) struct ConfirmedGrant {
     /// The time left until the maximum hold time is reached, if one is set.
     pub(crate) max_left_ms: Option<u64>,
     pub(crate) grants: Vec<Fenced>,
-    /// The slots of each grant. Empty if the body was read as a type without slots.
+    /// The slots of each grant.
     pub(crate) slots: Vec<Vec<u32>>,
 }
 
@@ -26,7 +26,7 @@ pub(crate) trait GrantBody: Clone + DeserializeOwned + Send + 'static {
     fn into_confirmed(self, sent: Moment) -> ConfirmedGrant;
 }
 
-impl GrantBody for latest::Grant {
+impl GrantBody for Grant {
     fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
         let Self { name, owner, token, fence, ttl_ms, max_left_ms, slots, .. } = self;
         let (grants, slots) = (vec![Fenced { name, fence }], vec![slots]);
@@ -34,31 +34,18 @@ impl GrantBody for latest::Grant {
     }
 }
 
-impl GrantBody for latest::GrantMany {
+impl GrantBody for GrantMany {
     fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
         let Self { token, ttl_ms, grants, .. } = self;
-        let split = |latest::GrantedLock { name, fence, slots }| (Fenced { name, fence }, slots);
+        let split = |GrantedLock { name, fence, slots }| (Fenced { name, fence }, slots);
         let (grants, slots) = grants.into_iter().map(split).unzip();
         ConfirmedGrant { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots }
     }
 }
 
-impl GrantBody for Grant {
-    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
-        Leadership::from(self).into_confirmed(sent)
-    }
-}
-
 impl GrantBody for Leadership {
     fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
-        latest::Grant::from(self).into_confirmed(sent)
-    }
-}
-
-impl GrantBody for GrantMany {
-    fn into_confirmed(self, sent: Moment) -> ConfirmedGrant {
-        let Self { token, ttl_ms, grants, .. } = self;
-        ConfirmedGrant { sent, owner: None, token, ttl_ms, max_left_ms: None, grants, slots: Vec::new() }
+        Grant::from(self).into_confirmed(sent)
     }
 }
 

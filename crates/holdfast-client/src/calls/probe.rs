@@ -16,16 +16,6 @@ use crate::http::transport::{Tls, Transport, read_body, within};
 /// A probe is not retried, so the late result of its lookup can only help the next probe.
 const ANY_LATE_RESULT: Fallback = Fallback::LateResult { not_before: None };
 
-/// The HTTP status of a `GET` without credentials, or an error message: see [`Credentials::probe`].
-pub async fn status_of(url: &str, within: Duration) -> Result<u16, String> {
-    Credentials::default().probe(url, within).await
-}
-
-/// The body of a `GET` of an `http://` URL, or an error message. Any status but 200 is an error.
-pub async fn text_of(url: &str, within: Duration) -> Result<String, String> {
-    text(url, get(&Transport::new(Tls::None, within.into()), url, None, ANY_LATE_RESULT, within).await?)
-}
-
 impl Credentials {
     /// The HTTP status of a `GET` with these credentials, or an error message.
     ///

@@ -30,10 +30,10 @@ impl Client {
         if response.token == *token { Ok(response) } else { Err(wrong_session()) }
     }
 
-    /// Restarts a session's lease. `session_expired` and `session_not_found` mean that all its locks are lost.
-    pub async fn renew_session(&self, session: &SessionRef) -> Result<Answer<Session>, CallError> {
-        let Answer { value, json, sent } = self.renew_session_with(session, self.policy()).await?;
-        Ok(Answer { value: value.session, json, sent })
+    /// Restarts a session's lease. `session_expired` and `session_not_found` mean that all its locks are lost. The response
+    /// lists the locks that an operator has force-released.
+    pub async fn renew_session(&self, session: &SessionRef) -> Result<Answer<SessionRenewed>, CallError> {
+        self.renew_session_with(session, self.policy()).await
     }
 
     pub(crate) async fn renew_session_with(

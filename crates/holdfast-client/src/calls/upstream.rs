@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use holdfast_api::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest, upstream};
+use holdfast_api::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
 use reqwest::Method;
-use serde::de::DeserializeOwned;
 
 use crate::client::Client;
 use crate::http::request::Request;
@@ -37,29 +36,13 @@ impl Client {
         self.switch_redis(Request::post("/v1/redis/hand-back", request)).await
     }
 
-    /// Like [`Client::take_over_redis`], with all options and the whole response.
-    pub async fn take_over_redis_with(
-        &self,
-        request: &upstream::TakeOverRequest,
-    ) -> Result<Answer<upstream::RedisSwitched>, CallError> {
-        self.switch_redis(Request::post("/v1/redis/take-over", request)).await
-    }
-
-    /// Like [`Client::hand_back_redis`], with all options and the whole response.
-    pub async fn hand_back_redis_with(
-        &self,
-        request: &upstream::HandBackRequest,
-    ) -> Result<Answer<upstream::RedisSwitched>, CallError> {
-        self.switch_redis(Request::post("/v1/redis/hand-back", request)).await
-    }
-
     /// Clears the record of keys and commands that were forwarded to the old Redis.
     pub async fn forget_redis_traffic(&self) -> Result<Answer<RedisStatus>, CallError> {
         self.call(Request { method: Method::DELETE, is_read: false, ..Request::get("/v1/redis/traffic") })
             .await
     }
 
-    async fn switch_redis<T: DeserializeOwned>(&self, request: Request) -> Result<Answer<T>, CallError> {
+    async fn switch_redis(&self, request: Request) -> Result<Answer<RedisSwitched>, CallError> {
         let until = RetryPolicy::until(self.now().after(SWITCH_TIMEOUT));
         self.call_with(
             request,

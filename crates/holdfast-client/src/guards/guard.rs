@@ -138,12 +138,6 @@ impl Guard {
         self.lease.state()
     }
 
-    /// The old name of [`Guard::state`].
-    #[deprecated(note = "renamed to `state`")]
-    pub fn standing(&self) -> LeaseState {
-        self.state()
-    }
-
     /// The local deadline, unless the hold has ended: the time when the last successful request was sent, plus the TTL,
     /// minus the [`safety_margin`](crate::safety_margin).
     pub fn deadline(&self) -> Option<Moment> {

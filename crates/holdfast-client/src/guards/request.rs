@@ -4,8 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::latest::{Grant, GrantMany, HeldBy, Holder, Lock};
-use holdfast_api::{ErrorCode, Leadership, Token};
+use holdfast_api::{ErrorCode, Grant, GrantMany, HeldBy, Holder, Leadership, Lock, Token};
 use serde_json::{Map, Value};
 
 use super::cleanup::{Cleanup, PendingToken};
@@ -22,7 +21,6 @@ use crate::model::error::CallError;
 use crate::model::options::{Acquire, HoldOptions, Share, Wait};
 use crate::model::owner::DefaultOwner;
 use crate::time::margin::local_deadline;
-use crate::time::schedule::Interval;
 
 /// The timeout for releasing an attempt that is given up.
 const ABANDON_TIMEOUT: Duration = Duration::from_millis(800);
@@ -42,7 +40,6 @@ impl Client {
             locks: names.into_iter().map(|name| (name.into(), None)).collect(),
             is_many: true,
             acquire: Acquire::default(),
-            interval: Interval::Tolerant,
             session: None,
             accepts_any_limit: false,
             listener: None,
@@ -59,7 +56,6 @@ pub struct LockRequest {
     /// Whether to use the calls for several locks. If not, `locks` has exactly one.
     is_many: bool,
     pub(super) acquire: Acquire,
-    interval: Interval,
     session: Option<Arc<Lease>>,
     accepts_any_limit: bool,
     listener: Option<Listener>,
@@ -188,21 +184,21 @@ impl LockRequest {
     /// Blocks the lock for up to 5 minutes after the hold expires or is revoked, for work that may outlast its lock.
     #[must_use]
     pub fn delay(mut self, delay: Duration) -> Self {
-        self.acquire.terms.delay = Some(delay);
+        self.acquire.options.delay = Some(delay);
         self
     }
 
     /// A release takes effect no earlier than this long after the grant. At most 24 h.
     #[must_use]
     pub fn min_hold(mut self, min_hold: Duration) -> Self {
-        self.acquire.terms.min_hold = Some(min_hold);
+        self.acquire.options.min_hold = Some(min_hold);
         self
     }
 
     /// The guard is lost this long after the grant, despite renewals. 100 ms to 366 days.
     #[must_use]
     pub fn max_hold(mut self, max_hold: Duration) -> Self {
-        self.acquire.terms.max_hold = Some(max_hold);
+        self.acquire.options.max_hold = Some(max_hold);
         self
     }
 
@@ -210,21 +206,22 @@ impl LockRequest {
     /// with [`AcquireError::AlreadyDone`] for the [`schedule_period`](crate::schedule_period), counted from that run's grant.
     #[must_use]
     pub fn once(mut self, interval: Duration) -> Self {
-        self.acquire.terms.once = Some(interval);
+        self.acquire.options.once = Some(interval);
         self
     }
 
     /// Disables the jitter tolerance of [`LockRequest::once`], so that runs begin at least a whole interval apart. Choose it for
     /// callers without a common schedule, such as timers that started at different times.
     #[must_use]
-    pub fn strict(self) -> Self {
-        Self { interval: Interval::Strict, ..self }
+    pub fn strict(mut self) -> Self {
+        self.acquire.strict = true;
+        self
     }
 
     /// Sets `delay`, `min_hold`, `max_hold` and `once` together.
     #[must_use]
     pub fn hold_options(mut self, options: HoldOptions) -> Self {
-        self.acquire.terms = options;
+        self.acquire.options = options;
         self
     }
 
@@ -297,7 +294,7 @@ impl LockRequest {
         tokio::time::sleep(NOTICE_AFTER).await;
         for (name, _) in target.shares(self.acquire.share) {
             let lock = self.client.get_without_timeout(name).await;
-            if let Some(holder) = lock.and_then(|lock| blocker(lock.parse().ok()?)) {
+            if let Some(holder) = lock.and_then(|lock| blocker(lock.value)) {
                 return notify(WaitNotice::Waiting { lock: name.into(), holder });
             }
         }
@@ -318,17 +315,13 @@ impl LockRequest {
         let until = acquire.wait.until(client.now());
         loop {
             let result = match target {
-                Target::One(_) => {
-                    client.acquire_target::<Grant>(target, &acquire, self.interval, in_use).await.map(granted)
+                Target::One(_) => client.acquire_target::<Grant>(target, &acquire, in_use).await.map(granted),
+                Target::Election(..) => {
+                    client.acquire_target::<Leadership>(target, &acquire, in_use).await.map(granted)
                 }
-                Target::Election(..) => client
-                    .acquire_target::<Leadership>(target, &acquire, self.interval, in_use)
-                    .await
-                    .map(granted),
-                Target::Many(_) => client
-                    .acquire_target::<GrantMany>(target, &acquire, self.interval, in_use)
-                    .await
-                    .map(granted),
+                Target::Many(_) => {
+                    client.acquire_target::<GrantMany>(target, &acquire, in_use).await.map(granted)
+                }
             };
             let (Err(CallError::Refused(refusal)), true) = (&result, self.accepts_any_limit) else {
                 return result;

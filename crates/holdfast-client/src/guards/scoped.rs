@@ -80,7 +80,7 @@ impl LockRequest {
                 AssertUnwindSafe(async move { job(hold).await }).catch_unwind(),
             ) => Ok(Some(outcome)),
         };
-        let is_done = self.acquire.terms.once.is_some() && matches!(outcome, Ok(Some(Ok(Ok(_)))));
+        let is_done = self.acquire.options.once.is_some() && matches!(outcome, Ok(Some(Ok(Ok(_)))));
         // The guard stays held until the release is confirmed, so that its drop can retry a release that fails.
         is_released.send_replace(guard.is_held());
         let protected = self.finish(&mut guard, if is_done { Run::Done } else { Run::Incomplete }).await;
@@ -103,7 +103,7 @@ impl LockRequest {
     /// Releases the lock after the job has ended. Fails if the lock may have been lost while the job ran.
     async fn finish(&self, guard: &mut Guard, run: Run) -> Result<(), LossReason> {
         let state = guard.state();
-        if let (LeaseState::Lost(reason), Some(_)) = (state, self.acquire.terms.delay) {
+        if let (LeaseState::Lost(reason), Some(_)) = (state, self.acquire.options.delay) {
             // A release would skip the delay, which protects work that outlasts a lost lock.
             return Err(reason);
         }

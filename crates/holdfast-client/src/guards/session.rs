@@ -107,12 +107,6 @@ impl Session {
         self.lease.state()
     }
 
-    /// The old name of [`Session::state`].
-    #[deprecated(note = "renamed to `state`")]
-    pub fn standing(&self) -> LeaseState {
-        self.state()
-    }
-
     /// Completes when the session ends: with the reason if it is lost, with `None` after [`Session::end`]. The future does
     /// not borrow the session.
     pub fn lost(&self) -> impl Future<Output = Option<LossReason>> + Send + use<> {

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_api::{ErrorCode, HeldBy, Problem, latest};
+use holdfast_api::{ErrorCode, HeldBy, Problem};
 use holdfast_core::format_duration;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -63,7 +63,7 @@ impl CallError {
 pub struct Refusal {
     /// The HTTP status; 0 if the TLS handshake failed.
     pub status: u16,
-    /// The error code, if version 0.1 had it. [`Refusal::latest_code`] knows the newer ones.
+    /// The error code, unless this version of the client does not know it.
     pub code: Option<ErrorCode>,
     /// The error code as the service wrote it; `tls_failed` if the TLS handshake failed.
     pub code_text: String,
@@ -87,11 +87,6 @@ impl Refusal {
     /// Whether the refusal has this code.
     pub fn is(&self, code: ErrorCode) -> bool {
         self.code == Some(code)
-    }
-
-    /// The error code, including those added since version 0.1, such as `forbidden` and `quota_full`.
-    pub fn latest_code(&self) -> Option<latest::ErrorCode> {
-        serde_json::from_value(json!(self.code_text)).ok()
     }
 
     /// Whether a certificate, the API key or a missing permission is the cause.

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::error::Refusal;
 use crate::time::clock::{Moment, whole_ms};
-use crate::time::schedule::{Interval, schedule_period};
+use crate::time::schedule::schedule_period;
 
 /// The options of an acquire. Every field has a default.
 #[derive(Clone, Debug, Default)]
@@ -27,11 +27,13 @@ pub struct Acquire {
     /// The session whose lease the hold uses, instead of a TTL.
     pub session: Option<SessionRef>,
     /// Further options, for a single lock only.
-    pub terms: HoldOptions,
+    pub options: HoldOptions,
+    /// Whether the interval of `once` is [strict](crate::LockRequest::strict).
+    pub strict: bool,
 }
 
 impl Acquire {
-    pub(crate) fn body(&self, token: &Token, wait: Duration, kind: Interval) -> AcquireRequest {
+    pub(crate) fn body(&self, token: &Token, wait: Duration) -> AcquireRequest {
         AcquireRequest {
             owner: self.owner.clone(),
             token: Some(token.expose().into()),
@@ -43,21 +45,21 @@ impl Acquire {
             permits: self.share.permits().map(|(_, permits)| permits.into()),
             session: self.session.as_ref().map(|session| session.id.clone()),
             session_token: self.session.as_ref().map(|session| session.token.expose().into()),
-            delay_ms: self.terms.delay.map(whole_ms),
-            min_hold_ms: self.terms.min_hold.map(whole_ms),
-            max_hold_ms: self.terms.max_hold.map(whole_ms),
-            once: self.terms.once.map(|interval| Once { period_ms: period_ms(interval, kind) }),
+            delay_ms: self.options.delay.map(whole_ms),
+            min_hold_ms: self.options.min_hold.map(whole_ms),
+            max_hold_ms: self.options.max_hold.map(whole_ms),
+            once: self.options.once.map(|interval| Once { period_ms: self.period_ms(interval) }),
         }
     }
-}
 
-/// An interval out of range is sent unchanged, so that the error reports the caller's number.
-fn period_ms(interval: Duration, kind: Interval) -> u64 {
-    match whole_ms(interval) {
-        1..=holdfast_core::HoldOptions::PERIOD_MS_MAX if kind == Interval::Tolerant => {
-            whole_ms(schedule_period(interval))
+    /// An interval out of range is sent unchanged, so that the error reports the caller's number.
+    fn period_ms(&self, interval: Duration) -> u64 {
+        match whole_ms(interval) {
+            1..=holdfast_core::HoldOptions::PERIOD_MS_MAX if !self.strict => {
+                whole_ms(schedule_period(interval))
+            }
+            unchanged => unchanged,
         }
-        unchanged => unchanged,
     }
 }
 

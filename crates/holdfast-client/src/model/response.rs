@@ -20,8 +20,7 @@ pub struct Answer<T> {
 }
 
 impl<T> Answer<T> {
-    /// Parses the body as another type. The types in [`holdfast_api::latest`] have the newer fields, such as
-    /// `caller`.
+    /// Parses the body as another type, for example to read a field that a newer service sends.
     pub fn parse<U: DeserializeOwned>(&self) -> Result<U, CallError> {
         serde_json::from_slice(&self.json).map_err(|error| CallError::Protocol(error.to_string()))
     }

@@ -20,10 +20,3 @@ pub fn schedule_tolerance(interval: Duration) -> Duration {
 pub fn schedule_period(interval: Duration) -> Duration {
     interval - schedule_tolerance(interval)
 }
-
-/// Whether the interval of `once` is shortened by the tolerance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Interval {
-    Tolerant,
-    Strict,
-}

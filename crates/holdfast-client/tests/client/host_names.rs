@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::time::{Duration, Instant};
 
-use holdfast_client::{Acquire, CallError, Client, Consistency, fresh_token, status_of};
+use holdfast_client::{Acquire, CallError, Client, Consistency, Credentials, fresh_token};
 use test_support::{PATIENCE, eventually, let_pass};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -141,7 +141,10 @@ async fn an_acquire_uses_neither_a_remembered_address_nor_a_holders_connection_t
     let test = "an_acquire_uses_neither_a_remembered_address_nor_a_holders_connection_to_it";
     let Some(dns) = isolate(test, LONG_TIMEOUT_S) else { return };
     let old = node(&dns, 1, 30_000).await;
-    assert_eq!(status_of(&format!("http://n1.test:{PORT}/readyz"), PATIENCE).await, Ok(200));
+    assert_eq!(
+        Credentials::default().probe(&format!("http://n1.test:{PORT}/readyz"), PATIENCE).await,
+        Ok(200)
+    );
     let endpoints = Client::builder().endpoints([format!("n1.test:{PORT}")]);
     let client = endpoints.timeout(Duration::from_secs(3)).build().unwrap();
     dns.set_health(Health::Failing);
@@ -245,7 +248,7 @@ fn hanging_lookups_neither_pile_up_nor_delay_the_shutdown_of_a_runtime() {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let calls = (0..20).map(|_| async {
             let url = format!("http://n1.test:{PORT}/readyz");
-            let error = status_of(&url, Duration::from_millis(100)).await.unwrap_err();
+            let error = Credentials::default().probe(&url, Duration::from_millis(100)).await.unwrap_err();
             assert!(error.contains("cannot resolve"), "{error}");
             client(3).get("db", Consistency::Stale).await
         });

@@ -46,7 +46,7 @@ impl Service {
     }
 
     /// Simulates one scheduler tick, and returns whether the job ran.
-    fn runs(&mut self, at_ms: u64, terms: HoldOptions) -> bool {
+    fn runs(&mut self, at_ms: u64, options: HoldOptions) -> bool {
         self.jobs += 1;
         let lock = LockName::new("nightly").unwrap();
         let key = AttemptKey(u128::from(self.jobs).to_be_bytes());
@@ -59,7 +59,7 @@ impl Service {
             metadata: Metadata::default(),
             origin: Origin { node: 1, boot: 1, call: self.jobs },
         };
-        let op = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options: terms };
+        let op = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options };
         let is_granted =
             matches!(self.apply(at_ms, &Op::AcquireWithOptions(Box::new(op))), Ok(CommandOutput::Granted(_)));
         if is_granted {
@@ -70,7 +70,7 @@ impl Service {
 }
 
 /// How many runs each interval has, where each machine's tick of each interval is late by up to `jitter_ms`.
-fn runs(interval_ms: u64, jitter_ms: u64, machines: u64, seed: u64, terms: HoldOptions) -> Vec<u64> {
+fn runs(interval_ms: u64, jitter_ms: u64, machines: u64, seed: u64, options: HoldOptions) -> Vec<u64> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut ticks = BTreeMap::new();
     for interval in 1..=INTERVALS {
@@ -82,7 +82,7 @@ fn runs(interval_ms: u64, jitter_ms: u64, machines: u64, seed: u64, terms: HoldO
     let mut service = Service::default();
     let mut runs = vec![0; usize::try_from(INTERVALS).unwrap()];
     for ((at_ms, _), interval) in ticks {
-        runs[usize::try_from(interval - 1).unwrap()] += u64::from(service.runs(at_ms, terms));
+        runs[usize::try_from(interval - 1).unwrap()] += u64::from(service.runs(at_ms, options));
     }
     runs
 }
@@ -133,7 +133,7 @@ fn daylight_saving_time_and_short_months_skip_no_run() {
 fn a_second_start_within_the_same_interval_does_not_run() {
     for (interval_ms, again_ms) in [(5 * SECOND, 3 * SECOND), (HOUR, 50 * 60 * SECOND), (DAY, 21 * HOUR)] {
         let mut service = Service::default();
-        let terms = once(period_ms(interval_ms));
-        assert!(service.runs(0, terms) && !service.runs(again_ms, terms), "every {interval_ms} ms");
+        let options = once(period_ms(interval_ms));
+        assert!(service.runs(0, options) && !service.runs(again_ms, options), "every {interval_ms} ms");
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::http::request::Parts;
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_service::redis::upstream::Upstream;
 use holdfast_service::{Service, ServiceError, ServiceResult};
 use holdfast_tls::TlsMode;

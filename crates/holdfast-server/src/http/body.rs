@@ -12,7 +12,7 @@ use axum::http::HeaderMap;
 use axum::http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use bytes::Bytes;
 use futures_util::future::poll_immediate;
-use holdfast_api::latest::{BYTE_ORDER_MARK, ErrorCode, InvalidArgument, Validate};
+use holdfast_api::{BYTE_ORDER_MARK, ErrorCode, InvalidArgument, Validate};
 use holdfast_core::format_duration;
 use holdfast_service::node::TokioRuntime;
 use holdfast_service::node::request_timing::{self, StepKind};
@@ -188,7 +188,7 @@ fn essence(value: &HeaderValue) -> &[u8] {
 
 #[cfg(test)]
 mod tests {
-    use holdfast_api::latest::{AcquireManyRequest, AcquireRequest};
+    use holdfast_api::{AcquireManyRequest, AcquireRequest};
     use hyper::header::HeaderName;
 
     use super::*;

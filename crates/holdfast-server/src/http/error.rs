@@ -3,7 +3,7 @@
 use axum::http::StatusCode;
 use axum::http::header::{HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::response::{IntoResponse, Response};
-use holdfast_api::latest::{ErrorCode, Problem};
+use holdfast_api::{ErrorCode, Problem};
 use holdfast_service::ServiceError;
 
 use super::call::with_request;

@@ -5,7 +5,7 @@ use std::convert::Infallible;
 use axum::extract::{FromRequestParts, Path};
 use axum::http::Uri;
 use axum::http::request::Parts;
-use holdfast_api::latest::InvalidArgument;
+use holdfast_api::InvalidArgument;
 use holdfast_core::LockName;
 use holdfast_service::{Selection, ServiceError};
 use serde::de::DeserializeOwned;

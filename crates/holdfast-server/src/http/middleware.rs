@@ -19,7 +19,7 @@ use axum::routing::Route as Handler;
 use axum::routing::future::RouteFuture;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_service::node::request_timing;
 use holdfast_service::{Client, Protocol, Scope, ServiceError};
 use http_body_util::BodyExt;

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use hyper::header::{ACCEPT_LANGUAGE, HOST, HeaderName, ORIGIN, REFERER, USER_AGENT};
 use hyper::http::request::Parts;
 use hyper::http::uri::{Authority, Scheme};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use axum::http::Uri;
-use holdfast_api::latest::{BODY_LEN_MAX, InvalidArgument, parse_lock_name};
+use holdfast_api::{BODY_LEN_MAX, InvalidArgument, parse_lock_name};
 use holdfast_core::LockName;
 use holdfast_service::Operation;
 use percent_encoding::percent_decode_str;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{array, fmt};
 
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_service::node::histogram::Distribution;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;

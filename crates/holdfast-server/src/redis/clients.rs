@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use holdfast_api::latest::RedisClients;
+use holdfast_api::RedisClients;
 use holdfast_service::redis::owner_of;
 use tokio::sync::Notify;
 

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use holdfast_access::TEXT_LEN_MAX;
-use holdfast_api::latest::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
+use holdfast_api::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
 
 use crate::http::{ApiResult, AppState, Call, Valid};
 

@@ -4,7 +4,7 @@ use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::Response;
-use holdfast_api::latest::{
+use holdfast_api::{
     Cluster, InvalidArgument, JoinRequest, Joined, MemberRemoved, NodeList, RemoveMemberRequest,
     TransferRequest, Transferred,
 };

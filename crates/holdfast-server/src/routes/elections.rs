@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use holdfast_api::latest::{
+use holdfast_api::{
     CampaignRequest, Election, HandOverRequest, HandedOver, Leadership, ProclaimRequest, Released,
     RenewRequest, ResignRequest,
 };

@@ -9,7 +9,7 @@ use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt;
-use holdfast_api::latest::{ErrorCode, InvalidArgument, PastHolds, ReadyWarning, StatusEvent};
+use holdfast_api::{ErrorCode, InvalidArgument, PastHolds, ReadyWarning, StatusEvent};
 use holdfast_core::Fence;
 use holdfast_service::{Sample, Update};
 use serde::Serialize;
@@ -129,7 +129,7 @@ pub(super) async fn get_history(
 
 #[cfg(test)]
 mod tests {
-    use holdfast_api::latest::EventReset;
+    use holdfast_api::EventReset;
 
     use super::*;
 

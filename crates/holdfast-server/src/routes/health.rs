@@ -9,7 +9,7 @@ use axum::extract::State;
 use axum::http::HeaderMap;
 use axum::http::header::ACCEPT;
 use axum::response::{IntoResponse, Response};
-use holdfast_api::latest::{Digest, Health, ReadyCheck, ReadyWarning};
+use holdfast_api::{Digest, Health, ReadyCheck, ReadyWarning};
 use holdfast_service::ServiceMetrics;
 use holdfast_service::node::{Check, CheckKind, NodeStatus, Severity, Warning};
 use tokio::task::spawn_blocking;

@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use holdfast_api::latest::{
+use holdfast_api::{
     AcquireRequest, Acquisition, AttemptRequest, AttemptStatus, CheckRequest, FenceCheck, Grant, Lock,
     ReleaseRequest, Released, RenewRequest, Why,
 };

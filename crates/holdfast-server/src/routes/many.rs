@@ -3,9 +3,7 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::Response;
-use holdfast_api::latest::{
-    AcquireManyRequest, GrantMany, ReleaseManyRequest, ReleasedMany, RenewManyRequest,
-};
+use holdfast_api::{AcquireManyRequest, GrantMany, ReleaseManyRequest, ReleasedMany, RenewManyRequest};
 use holdfast_core::Wait;
 use holdfast_service::UndeliveredGrant;
 

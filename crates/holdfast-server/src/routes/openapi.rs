@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_api::latest::{ClusterEvent, ErrorCode, EventReset, LockEvent, Problem, StatusEvent};
+use holdfast_api::{ClusterEvent, ErrorCode, EventReset, LockEvent, Problem, StatusEvent};
 use holdfast_service::Requires;
 use serde_json::{Value, json};
 use utoipa::OpenApi;

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{Activity, LockDetails, LockList, Overview, RedisOverview};
+use holdfast_api::{Activity, LockDetails, LockList, Overview, RedisOverview};
 use holdfast_core::ReportPage;
 use holdfast_service::ListOrder;
 

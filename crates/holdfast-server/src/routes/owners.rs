@@ -2,9 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{
-    ForceEndSessionRequest, ForceReleaseAllRequest, OwnerReleased, OwnerStatus, SessionEnded,
-};
+use holdfast_api::{ForceEndSessionRequest, ForceReleaseAllRequest, OwnerHolds, OwnerReleased, SessionEnded};
 use holdfast_service::Selection;
 
 use super::params::{Page, Prefix, Read};
@@ -13,7 +11,7 @@ use crate::http::{ApiResult, AppState, Call, Id, Query, Selected, Valid};
 
 /// Lists what an owner holds and waits for.
 #[utoipa::path(get, path = "/v1/holds", params(OfOwner, Prefix, Page, Read),
-    responses((status = OK, description = "The owner's first holds and waits, with totals.", body = OwnerStatus)))]
+    responses((status = OK, description = "The owner's first holds and waits, with totals.", body = OwnerHolds)))]
 pub(super) async fn list_holds(
     State(app): AppState,
     call: Call,
@@ -21,7 +19,7 @@ pub(super) async fn list_holds(
     Query(of_owner): Query<OfOwner>,
     Query(Page { limit }): Query<Page>,
     Query(Read { consistency }): Query<Read>,
-) -> ApiResult<Json<OwnerStatus>> {
+) -> ApiResult<Json<OwnerHolds>> {
     Ok(Json(app.service.list_holds(&call.context, &selection, of_owner.owner()?, limit, consistency).await?))
 }
 

@@ -1,6 +1,6 @@
 //! Query parameters. Each struct both parses and describes its parameters.
 
-use holdfast_api::latest::{LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, parse_session_id};
+use holdfast_api::{LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX, parse_session_id};
 use holdfast_core::{LockName, SessionId, Ttl, Wait};
 use holdfast_service::{Consistency, Include, ListOrder};
 use serde::de::Error;

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{ClusterPrefixes, SetPrefixesRequest};
+use holdfast_api::{ClusterPrefixes, SetPrefixesRequest};
 
 use super::params::ForeignLocks;
 use crate::http::{ApiResult, AppState, Call, Query, Valid};

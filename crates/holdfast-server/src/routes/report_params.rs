@@ -1,6 +1,6 @@
 //! The query parameters that search and sort locks.
 
-use holdfast_api::latest::InvalidArgument;
+use holdfast_api::InvalidArgument;
 use holdfast_core::{Criteria, LockName, MINUTE_MS, Order, Owner};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};

@@ -10,7 +10,7 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, any};
-use holdfast_api::latest::{BODY_LEN_MAX, ErrorCode};
+use holdfast_api::{BODY_LEN_MAX, ErrorCode};
 use holdfast_service::{Operation, Requires};
 use tower::ServiceExt;
 use utoipa::openapi::path::{self, ParameterIn};

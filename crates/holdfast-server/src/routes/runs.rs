@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{ClearRunRequest, ClearRunsRequest, RunCleared, RunList, RunsCleared};
+use holdfast_api::{ClearRunRequest, ClearRunsRequest, RunCleared, RunList, RunsCleared};
 use holdfast_core::{LockName, Owner};
 
 use super::params::{Page, Read, RunRange};

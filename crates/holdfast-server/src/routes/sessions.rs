@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::latest::{
+use holdfast_api::{
     OpenSessionRequest, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionTokenRequest,
 };
 

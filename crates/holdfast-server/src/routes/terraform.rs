@@ -4,7 +4,7 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use holdfast_api::latest::{ErrorCode, Grant, InvalidArgument, Released};
+use holdfast_api::{ErrorCode, Grant, InvalidArgument, Released};
 use holdfast_service::{LockInfo, StateLock, UndeliveredGrant};
 
 use super::params::TerraformTtl;

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::State;
-use holdfast_api::upstream::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
+use holdfast_api::{HandBackRequest, RedisStatus, RedisSwitched, TakeOverRequest};
 
 use crate::http::{ApiResult, AppState, Call, Valid};
 

@@ -1,6 +1,6 @@
 //! Numbered permits over HTTP.
 
-use holdfast_api::latest::{SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX};
+use holdfast_api::{SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX};
 use serde_json::{Value, json};
 
 use crate::client::{Service, token};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_access::{Decision, Permission, Principal, RequiredPermission};
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_core::{LockName, NameRange};
 use holdfast_replica::requests::Consistency;
 

@@ -1,7 +1,7 @@
 //! Adds the authenticated caller to commands, and filters responses by its read permissions.
 
 use holdfast_access::{ANYBODY, Permission, Quotas, RequiredPermission};
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_core::{Caller, CallerName, Intervention, Owner, Quota, Reason};
 
 use crate::context::RequestContext;

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use holdfast_access::{Permission, RequiredPermission};
-use holdfast_api::latest::{ErrorCode, Problem};
+use holdfast_api::{ErrorCode, Problem};
 use holdfast_core::CallerName;
 use holdfast_redis::Access;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_access::{Credentials, Pattern, Permission, Principal, RequiredPermission, Section};
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 
 use super::token;
 use crate::context::RequestContext;

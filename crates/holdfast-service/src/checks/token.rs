@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_access::{IdentityToken, TokenFlaw};
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_core::format_duration;
 
 use crate::access::{NoSigner, Revision};

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 
 use holdfast_access::ANYBODY;
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_core::LockName;
 use serde_json::{Map, Value, json};
 

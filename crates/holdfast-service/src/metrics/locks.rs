@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_core::{Cause, Progress};
 use holdfast_replica::apply::{MetricPrefixes, PrefixMetrics};
 use holdfast_replica::runtime::histogram::{Histogram, Scale};

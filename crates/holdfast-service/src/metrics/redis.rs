@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use holdfast_api::latest::RedisPortStatus;
+use holdfast_api::RedisPortStatus;
 use holdfast_core::CallerName;
 use holdfast_core::keys::KeyUsage;
 use holdfast_redis::{Command, ErrorKind};

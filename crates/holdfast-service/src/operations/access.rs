@@ -1,7 +1,7 @@
 //! The access policy, and what a caller may do.
 
 use holdfast_access::{Baseline, Pattern, Permission, Policy, RequiredPermission, Rules};
-use holdfast_api::latest::{AccessApplied, AccessText, ErrorCode, InvalidArgument, WhoAmI};
+use holdfast_api::{AccessApplied, AccessText, ErrorCode, InvalidArgument, WhoAmI};
 use holdfast_core::{ClusterVersion, Rejection};
 use holdfast_replica::requests::Consistency;
 

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use holdfast_api::latest::{Cluster, Joined, MemberRemoved, Transferred};
+use holdfast_api::{Cluster, Joined, MemberRemoved, Transferred};
 use holdfast_core::StorageId;
 use holdfast_replica::backup::Backup;
 use holdfast_replica::leader::{ForceMode, Joiner};

@@ -1,6 +1,6 @@
 //! Leader elections. An election is the lock of the same name, and the leader's value is the hold's metadata.
 
-use holdfast_api::latest::{Election, HandedOver, Leader, Leadership, Token};
+use holdfast_api::{Election, HandedOver, Leader, Leadership, Token};
 use holdfast_core::command::{HandOver, Proclaim};
 use holdfast_core::{LockName, Metadata, Owner, Share};
 use holdfast_replica::requests::Consistency;

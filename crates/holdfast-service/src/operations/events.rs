@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
-use holdfast_api::latest::{ClusterEvent, EventReset, LockEvent, PastHold, PastHolds, SLOTS_LISTED_MAX};
+use holdfast_api::{ClusterEvent, EventReset, LockEvent, PastHold, PastHolds, SLOTS_LISTED_MAX};
 use holdfast_core::{ClusterTime, Event, EventKind, Fence, LockName, LockTable, WallClock};
 use holdfast_replica::requests::{Consistency, RecentEvents, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;

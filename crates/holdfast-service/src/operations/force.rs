@@ -1,6 +1,6 @@
 //! What operators do with locks: change a limit, and end holds and waits by force.
 
-use holdfast_api::latest::{ErrorCode, ForceLeft, ForceReleased, LimitSet};
+use holdfast_api::{ErrorCode, ForceLeft, ForceReleased, LimitSet};
 use holdfast_core::command::{ForceLeave, ForceRelease, SetLimit};
 use holdfast_core::{Fence, Intervention, Limit, LockName, Owner, Rejection};
 use holdfast_replica::requests::CallFailure;

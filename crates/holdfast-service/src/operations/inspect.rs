@@ -1,7 +1,7 @@
 //! Reading one lock: its holders and queue, its fences, and what blocks it.
 
 use holdfast_access::{Permission, RequiredPermission};
-use holdfast_api::latest::{FenceCheck, Lock, Why};
+use holdfast_api::{FenceCheck, Lock, Why};
 use holdfast_core::keys::{DATABASES, Key, RedisLockView};
 use holdfast_core::{
     ContentionStats, Fence, LockName, LockTable, LockView, PlainKey, Share, Wait, format_ms,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_access::Permission;
-use holdfast_api::latest::{
+use holdfast_api::{
     Activity, Durations, HoldSummary, HostSummary, LockState, LockSummary, LockTotals, LostHold, Overview,
     PrefixTotals, Timeline, TimelineStep,
 };

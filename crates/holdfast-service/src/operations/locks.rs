@@ -1,7 +1,7 @@
 //! Acquiring, renewing and releasing single locks.
 
 use futures_util::FutureExt;
-use holdfast_api::latest::{Acquisition, AttemptStatus, ErrorCode, Grant, Released, Token};
+use holdfast_api::{Acquisition, AttemptStatus, ErrorCode, Grant, Released, Token};
 use holdfast_core::command::{Release, Renew};
 use holdfast_core::{AttemptRef, LockName, Rejection, Run, Ttl, WaitKind};
 use holdfast_replica::requests::{AcquireState, Attempt, CallFailure, Consistency, WaitOutcome};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::latest::{
+use holdfast_api::{
     ErrorCode, GrantMany, GrantedLock, InvalidArgument, ReleasedLock, ReleasedMany, SLOTS_GRANTED_MAX, Token,
 };
 use holdfast_core::command::{ReleaseMany, RenewMany};

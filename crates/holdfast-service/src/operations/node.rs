@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_access::RequiredPermission;
-use holdfast_api::latest::{Digest, ErrorCode};
+use holdfast_api::{Digest, ErrorCode};
 use holdfast_core::{LockTable, Progress};
 use holdfast_replica::requests::{Consistency, NodeStatus};
 

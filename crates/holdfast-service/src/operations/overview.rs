@@ -1,7 +1,7 @@
 //! Lists of locks, and the details of one lock.
 
 use holdfast_access::{Permission, RequiredPermission};
-use holdfast_api::latest::{AttemptOptions, Lock, LockDetails, LockList};
+use holdfast_api::{AttemptOptions, Lock, LockDetails, LockList};
 use holdfast_core::{
     ClusterTime, Criteria, LockName, LockPage, LockRow, LockTable, LockView, MINUTE_MS, OptionsView, Order,
     RANKED_MAX, ReportPage, ReportQuery,

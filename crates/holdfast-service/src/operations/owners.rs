@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use holdfast_access::{Permission, RequiredPermission};
-use holdfast_api::latest::{
-    ErrorCode, OwnerHoldStatus, OwnerReleased, OwnerStatus, OwnerWait, SessionEnded, parse_session_id,
+use holdfast_api::{
+    ErrorCode, OwnerHold, OwnerHolds, OwnerReleased, OwnerWait, SessionEnded, parse_session_id,
 };
 use holdfast_core::command::{ForceEndSession, ForceLeave, ForceRelease};
 use holdfast_core::{
@@ -39,7 +39,7 @@ impl Service {
         owner: Owner,
         limit: usize,
         consistency: Consistency,
-    ) -> ServiceResult<OwnerStatus> {
+    ) -> ServiceResult<OwnerHolds> {
         self.run(context, Operation::ListHolds, Scope::Selection(selection), || async move {
             let attempt_filter = AttemptFilter { selection, owner: &owner, max_fence: Fence::MAX, limit };
             let found = self.attempts(context, Permission::Read, attempt_filter, consistency).await?;
@@ -51,17 +51,17 @@ impl Service {
                 name: lock.to_string(),
                 owner: owner.to_string(),
             };
-            let mut status = OwnerStatus::default();
-            status.holds = found.holds.iter().map(OwnerHoldStatus::from).collect();
-            status.holds_total = found.holds_total;
-            status.renewed_total = found.renewed_total;
-            status.overdue_total = found.overdue_total;
-            status.waits = found.waits.iter().map(wait).collect();
-            status.waits_total = found.waits_total;
-            status.redis_takers = found.takers.len() as u64;
-            status.redis_connections = redis_connections;
-            status.max_fence = found.highest_fence.map(|fence| fence.0);
-            Ok(status)
+            Ok(OwnerHolds {
+                holds: found.holds.iter().map(OwnerHold::from).collect(),
+                holds_total: found.holds_total,
+                renewed_total: found.renewed_total,
+                overdue_total: found.overdue_total,
+                waits: found.waits.iter().map(wait).collect(),
+                waits_total: found.waits_total,
+                redis_takers: found.takers.len() as u64,
+                redis_connections,
+                max_fence: found.highest_fence.map(|fence| fence.0),
+            })
         })
         .await
     }

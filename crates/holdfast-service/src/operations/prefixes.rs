@@ -1,7 +1,7 @@
 //! The prefixes of the lock names that the cluster owns.
 
 use holdfast_access::RequiredPermission;
-use holdfast_api::latest::{ClusterPrefixes, ErrorCode, LIST_LIMIT_DEFAULT, PrefixChange};
+use holdfast_api::{ClusterPrefixes, ErrorCode, LIST_LIMIT_DEFAULT, PrefixChange};
 use holdfast_core::command::SetPrefixes;
 use holdfast_core::{Ownership, Prefixes};
 use holdfast_replica::requests::Consistency;

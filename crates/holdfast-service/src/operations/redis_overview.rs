@@ -1,7 +1,7 @@
 //! An overview of the Redis keys and clients. It never includes a key's value.
 
 use holdfast_access::{Permission, RequiredPermission};
-use holdfast_api::latest::{KeyTotals, RedisOverview};
+use holdfast_api::{KeyTotals, RedisOverview};
 use holdfast_core::{LockTable, NameRange};
 use holdfast_replica::requests::Consistency;
 

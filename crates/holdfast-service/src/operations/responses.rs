@@ -2,7 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use holdfast_api::latest::{
+use holdfast_api::{
     AttemptState, AttemptStatus, DoneRun, Grant, Holder, Lock, LockState, Mode, PlainKey, RedisWaiter,
     Released, SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX, Token, Waiter,
 };

@@ -1,7 +1,7 @@
 //! Listing and clearing completed `once` runs.
 
 use futures_util::future::join_all;
-use holdfast_api::latest::{ErrorCode, RunCleared, RunList, RunsCleared};
+use holdfast_api::{ErrorCode, RunCleared, RunList, RunsCleared};
 use holdfast_core::command::ClearRun;
 use holdfast_core::{DoneView, Fence, Intervention, LockName, LockTable, Owner, RunPage, covers_owner};
 use holdfast_replica::requests::Consistency;
@@ -35,12 +35,12 @@ impl Service {
                 (table.completed_runs(prefix, after, limit, now), table.last_fence())
             };
             let (page, last_fence) = self.replica.read(consistency, read).await?;
-            let mut list = RunList::default();
-            list.runs = page.runs.into_iter().map(Into::into).collect();
-            list.next = page.next.as_ref().map(LockName::to_string);
-            list.last_fence = last_fence;
-            list.stale = consistency == Consistency::Stale;
-            Ok(list)
+            Ok(RunList {
+                runs: page.runs.into_iter().map(Into::into).collect(),
+                next: page.next.as_ref().map(LockName::to_string),
+                last_fence,
+                stale: consistency == Consistency::Stale,
+            })
         })
         .await
     }

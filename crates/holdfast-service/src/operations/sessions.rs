@@ -1,7 +1,7 @@
 //! Sessions: one lease shared by many locks.
 
 use holdfast_access::{Permission, RequiredPermission};
-use holdfast_api::latest::{
+use holdfast_api::{
     Fenced, Session, SessionEnded, SessionInfo, SessionList, SessionRenewed, SessionSummary, Token,
     parse_session_id,
 };

@@ -4,7 +4,7 @@
 //! Depending on its version, `force-unlock` sends no body or only the `ID`.
 
 use holdfast_access::{Permission, RequiredPermission};
-use holdfast_api::latest::{Acquisition, ErrorCode, Grant, InvalidArgument, Released, Token};
+use holdfast_api::{Acquisition, ErrorCode, Grant, InvalidArgument, Released, Token};
 use holdfast_core::command::{ForceRelease, Release};
 use holdfast_core::{
     Fence, HoldOptions, HolderView, Intervention, LockName, Metadata, Owner, Reason, Rejection, Share, Ttl,

@@ -1,6 +1,6 @@
 //! What each member reports about its machine.
 
-use holdfast_api::latest::NodeList;
+use holdfast_api::NodeList;
 
 use crate::context::RequestContext;
 use crate::error::ServiceResult;

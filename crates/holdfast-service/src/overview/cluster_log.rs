@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Instant, SystemTime};
 
-use holdfast_api::latest::{Cluster, ClusterEvent, Member, MemberUrl};
+use holdfast_api::{Cluster, ClusterEvent, Member, MemberUrl};
 
 const EVENTS_MAX: usize = 200;
 

@@ -1,6 +1,6 @@
 //! Converts the replica's view of the cluster into the response of `holdfast_api`.
 
-use holdfast_api::latest::{
+use holdfast_api::{
     Cluster, ClusterHealth, Member, NodeReport, PlainCaller, ReadyWarning, Upgrade, VersionRange,
 };
 use holdfast_core::upstream::Phase;

@@ -1,7 +1,7 @@
 //! Which locks a list or a summary is about.
 
 use holdfast_access::Pattern;
-use holdfast_api::latest::{InvalidArgument, parse_lock_name};
+use holdfast_api::{InvalidArgument, parse_lock_name};
 use holdfast_core::{Criteria, Filter, NameRange};
 
 /// A contiguous range of lock names.

@@ -1,7 +1,7 @@
 //! Converts service errors into Redis error replies.
 
 use futures_util::TryFutureExt;
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_redis::{ErrorKind, Reply};
 use holdfast_replica::requests::TransactFailure;
 use tokio::time::{Instant, timeout_at};

@@ -1,6 +1,6 @@
 //! Formats contended locks for `list` and `top`.
 
-use holdfast_api::latest::{HostSummary, LockSummary, Overview};
+use holdfast_api::{HostSummary, LockSummary, Overview};
 
 use super::duration::text;
 use super::print::with_caller;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_client::{AlreadyDone, CallError, Refusal, Unanswered};
 
 use super::{duration, line_on_stderr, outage};
@@ -112,7 +112,7 @@ impl Failure {
 
     pub(crate) fn of_refusal(refusal: &Refusal) -> Self {
         let wait = format!(". {}", wait_advice(refusal.delay.unwrap_or_default()));
-        let advice = match refusal.latest_code() {
+        let advice = match refusal.code {
             Some(ErrorCode::Held) => wait.as_str(),
             Some(ErrorCode::WaitTimeout) => ". Try again, or set a longer --wait",
             Some(ErrorCode::LeaseExpired) => ". Acquire it again with a new token; a longer --ttl may help",
@@ -178,7 +178,7 @@ pub(crate) fn note(text: &str) {
 }
 
 fn refusal_status(refusal: &Refusal) -> u8 {
-    match refusal.latest_code() {
+    match refusal.code {
         Some(
             ErrorCode::Held
             | ErrorCode::WaitTimeout

@@ -1,6 +1,6 @@
 //! Formats responses as text.
 
-use holdfast_api::latest::{
+use holdfast_api::{
     Cluster, Election, Grant, GrantMany, GrantedLock, HandedOver, HeldBy, Holder, Leader, Leadership,
     LimitSet, Lock, LockList, LockState, Member, MemberRemoved, Mode, RedisStore, RedisWaiter, Released,
     ReleasedLock, ReleasedMany, Session, SessionEnded, SessionInfo, SessionList, Transferred, Waiter, Why,

@@ -47,3 +47,9 @@ mod slots;
 mod statuses;
 mod trap_daemons;
 mod waiting;
+
+/// The body of a successful `GET`.
+async fn page_at(url: &str) -> String {
+    let response = reqwest::Client::builder().no_proxy().build().unwrap().get(url).send().await.unwrap();
+    response.error_for_status().unwrap().text().await.unwrap()
+}

@@ -2,8 +2,6 @@
 //!
 //! The lists in `tests/released` come from that program: its help, its OpenAPI description and its metrics. They never change.
 
-use std::time::Duration;
-
 use serde_json::Value;
 
 use crate::dev::Dev;
@@ -51,10 +49,8 @@ async fn released_commands_options_variables_and_configuration_keys_exist() {
 async fn released_routes_fields_codes_and_metrics_exist() {
     let dev = Dev::start().await;
     dev.client().lock("db").acquire().await.unwrap().release().await.unwrap();
-    let get = async |path| {
-        holdfast_client::text_of(&format!("{}{path}", dev.urls[0]), Duration::from_secs(20)).await
-    };
-    let api: Value = serde_json::from_str(&get("/openapi.json").await.unwrap()).unwrap();
+    let get = async |path| crate::page_at(&format!("{}{path}", dev.urls[0])).await;
+    let api: Value = serde_json::from_str(&get("/openapi.json").await).unwrap();
     for (route, parameters) in entries(include_str!("../released/routes.txt")) {
         let (method, path) = route.split_once(' ').unwrap();
         let operation = api["paths"][path].get(method).unwrap_or_else(|| panic!("{route} is gone"));
@@ -67,7 +63,7 @@ async fn released_routes_fields_codes_and_metrics_exist() {
         assert_has_words(name, &format!("{fields:?} {}", schema["enum"]), members);
     }
     // Some metrics appear only after a rare event. The system tests compare the page with what nodes report.
-    let metrics = get("/metrics").await.unwrap() + include_str!("../../../../docs/reference/metrics.md");
+    let metrics = get("/metrics").await + include_str!("../../../../docs/reference/metrics.md");
     assert_has_words("/metrics", &metrics, include_str!("../released/metrics.txt"));
     assert_eq!(dev.stop(libc::SIGTERM).await, 0);
 }

@@ -71,7 +71,7 @@ async fn dev_names_the_console_and_a_first_command_that_works() {
         }
     };
     let page = behind("The console is at ").await;
-    let page = holdfast_client::text_of(&page, std::time::Duration::from_secs(20)).await.unwrap();
+    let page = crate::page_at(&page).await;
     assert!(page.contains("<title>Holdfast"), "{page}");
     let first = behind("Try: holdfast ").await.replace("sleep 30", "true");
     assert_eq!(typed("http://127.0.0.1:1", &first).await.0, 0);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_access::RequiredPermission;
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use holdfast_core::ClusterVersion;
 use holdfast_core::keys::Key;
 use holdfast_redis::{Access, ErrorKind, Kind, Reply};

@@ -6,7 +6,7 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_api::latest::RedisClients;
+use holdfast_api::RedisClients;
 use holdfast_core::keys::Key;
 use holdfast_core::{Cause, EventKind, LockName, LockTable, WaitMethod};
 use holdfast_replica::requests::Consistency;

@@ -5,7 +5,6 @@ use std::time::Duration;
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand};
 use futures_util::future::{join, join_all};
-use holdfast_api::latest;
 use holdfast_client::api::Cluster;
 use holdfast_client::{Answer, CallError, Client, Unanswered};
 
@@ -109,7 +108,7 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
         (response, difference) =
             join(clients.status(), endpoint_clusters::compare(&clients.each, args.client.timeout)).await;
         let response = response?;
-        seen = Some((response.value.clone(), response.parse()?));
+        seen = Some(response.value.clone());
         Ok(response)
     };
     let printed = match args.check && !args.output.json {
@@ -120,15 +119,15 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
         note(&format!("warning: {difference}"));
     }
     printed?;
-    let (cluster, details) = seen.expect("an answer was printed");
+    let cluster = seen.expect("an answer was printed");
     health_result(&cluster, args.check)?;
     if args.check && difference.is_some() {
         return Err(Failure::already_written(OTHER));
     }
-    if args.ready { readiness_result(&details) } else { Ok(()) }
+    if args.ready { readiness_result(&cluster) } else { Ok(()) }
 }
 
-fn readiness_result(cluster: &latest::Cluster) -> Result<(), Failure> {
+fn readiness_result(cluster: &Cluster) -> Result<(), Failure> {
     // An older node lists no unready members.
     let all_respond = cluster.members.iter().all(|member| member.applied_index.is_some());
     if all_respond && cluster.unready_ids.is_empty() {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand, value_parser};
-use holdfast_api::latest::{ClusterPrefixes, SetPrefixesRequest, parse_prefix};
+use holdfast_api::{ClusterPrefixes, SetPrefixesRequest, parse_prefix};
 use holdfast_client::{Answer, CallError, Client};
 use holdfast_core::{FENCES_ABOVE_MAX, Ownership, Prefix, Prefixes};
 

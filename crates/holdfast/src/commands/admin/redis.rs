@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use clap::builder::FalseyValueParser;
 use clap::{Args, Subcommand, ValueEnum};
-use holdfast_api::latest::{ErrorCode, Validate};
-use holdfast_api::upstream::{
-    HandBackRequest, MissingKeys, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
+use holdfast_api::{
+    ErrorCode, HandBackRequest, MissingKeys, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
+    Validate,
 };
 use holdfast_client::{Answer, CallError, Client};
 
@@ -102,7 +102,7 @@ pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
                 Failure::usage(format!("{flag} {}", error.what))
             })?;
             let text = if dry_run { checked } else { switched };
-            switch(&common, async |client| client.take_over_redis_with(&request).await, text)
+            switch(&common, async |client| client.take_over_redis(&request).await, text)
         }
         RedisCommand::HandBack(HandBackArgs { new_redis, dry_run, missing, overwrite, common }) => {
             let missing = missing.map(|missing| match missing {
@@ -115,7 +115,7 @@ pub(crate) fn run(command: RedisCommand) -> Result<(), Failure> {
                 (false, true) => switched_to_new_redis,
                 (false, false) => switched,
             };
-            switch(&common, async |client| client.hand_back_redis_with(&request).await, text)
+            switch(&common, async |client| client.hand_back_redis(&request).await, text)
         }
     }
 }
@@ -136,7 +136,7 @@ fn switch(
     })?;
     api::call(std::future::ready(result), &args.output, text)?.map_err(|error| match &error {
         // After the advice, the code would read like a warning against it.
-        CallError::Refused(refusal) if refusal.latest_code() == Some(ErrorCode::Unsafe) => {
+        CallError::Refused(refusal) if refusal.code == Some(ErrorCode::Unsafe) => {
             Failure::other(refusal.detail.clone())
         }
         _ => Failure::of_call(&error),

@@ -1,7 +1,7 @@
 //! `holdfast whoami`: shows the authenticated caller and its permissions.
 
 use clap::Args;
-use holdfast_api::latest::WhoAmI;
+use holdfast_api::WhoAmI;
 
 use crate::api::{ClientArgs, OutputArgs, call_and_print, client};
 use crate::output::exit::Failure;

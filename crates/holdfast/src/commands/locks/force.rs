@@ -1,7 +1,7 @@
 //! The commands that change other clients' locks: `force-release`, `force-leave` and `limit`.
 
 use clap::Args;
-use holdfast_api::latest::{ForceLeft, ForceReleased};
+use holdfast_api::{ForceLeft, ForceReleased};
 
 use super::options::parse_limit;
 use crate::api::{ClientArgs, OutputArgs, call_and_print, client};

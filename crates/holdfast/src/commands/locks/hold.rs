@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::builder::FalseyValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
-use holdfast_api::latest::{ErrorCode, HeldBy, Token};
+use holdfast_api::{ErrorCode, HeldBy, Token};
 use holdfast_client::{Acquire, CallError, Refusal};
 use serde_json::{Map, Value};
 
@@ -92,15 +92,13 @@ pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result
         metadata: given(args.metadata).map(metadata).transpose()?.unwrap_or_default(),
         share: args.share.share(),
         session: session::named(args.session, args.session_token)?,
-        terms: args.hold_options.options(),
+        options: args.hold_options.options(),
+        strict: args.hold_options.strict,
     };
     let client = client(&args.client)?;
     let acquired = async {
         loop {
-            let acquired = match args.hold_options.strict {
-                true => client.acquire_strict(&args.name, &acquire).await,
-                false => client.acquire(&args.name, &acquire).await,
-            };
+            let acquired = client.acquire(&args.name, &acquire).await;
             let share = match &acquired {
                 Err(CallError::Refused(refusal)) if any_limit => acquire.share.under_limit_in_force(refusal),
                 _ => None,
@@ -134,7 +132,7 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
     let CallError::Refused(refusal) = error else { return failure };
     if let Some(holder) = refusal.field::<HeldBy>("holder") {
         let (held_by, left) = (print::held_by(&holder), duration::text(holder.expires_in_ms));
-        failure.message = match refusal.latest_code() {
+        failure.message = match refusal.code {
             _ if holder.fence == 0 => format!(
                 "{name:?} is in use as a Redis key, such as a counter. Delete it through the Redis port, or use another name"
             ),
@@ -155,7 +153,7 @@ fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Fail
             format!("{name:?} is blocked for {delay} because its previous holder lost it. {advice}");
     }
     let is_used_up = matches!(
-        refusal.latest_code(),
+        refusal.code,
         Some(ErrorCode::LeaseExpired | ErrorCode::LeaseReleased | ErrorCode::LeaseForced)
     );
     if is_used_up && is_token_inherited {

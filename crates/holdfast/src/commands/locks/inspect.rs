@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
-use holdfast_api::latest::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
+use holdfast_api::{AttemptState, AttemptStatus, FenceCheck, PastHold, PastHolds, Why};
 
 use crate::api::{
     ClientArgs, OutputArgs, ReadArgs, call_and_print, client, consistency, note_if_stale, parse_list_limit,

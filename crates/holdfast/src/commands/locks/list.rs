@@ -2,7 +2,7 @@
 
 use clap::Args;
 use clap::builder::FalseyValueParser;
-use holdfast_api::latest::Overview;
+use holdfast_api::Overview;
 use holdfast_client::Page;
 
 use crate::api::{

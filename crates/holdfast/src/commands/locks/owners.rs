@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use clap::Args;
 use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
-use holdfast_api::latest::{ForceReleaseAllRequest, OwnerHoldStatus, OwnerReleased, OwnerStatus};
+use holdfast_api::{ForceReleaseAllRequest, OwnerHold, OwnerHolds, OwnerReleased};
 use holdfast_client::{Answer, CallError, Client};
 
 use super::force::InterventionArgs;
@@ -52,7 +52,7 @@ pub(crate) fn force_release_all(args: &ForceReleaseAllArgs) -> Result<(), Failur
     }
     let warning = if is_copied { format!("\nwarning: {COPIED_WARNING}") } else { String::new() };
     if args.dry_run {
-        let text = |found: &OwnerStatus| preview(found) + &warning;
+        let text = |found: &OwnerHolds| preview(found) + &warning;
         return call_and_print(client.holds_of(&args.owner, prefix.as_deref()), &args.output, text);
     }
     let request = ForceReleaseAllRequest {
@@ -105,7 +105,7 @@ async fn end_all(
     }
 }
 
-fn preview(found: &OwnerStatus) -> String {
+fn preview(found: &OwnerHolds) -> String {
     let mut rows = vec![row(["NAME", "OWNER", "FENCE", "RENEWAL"])];
     rows.extend(
         found
@@ -131,7 +131,7 @@ fn preview(found: &OwnerStatus) -> String {
     )
 }
 
-fn renewal(hold: &OwnerHoldStatus) -> String {
+fn renewal(hold: &OwnerHold) -> String {
     match (hold.renewed_ms_ago, hold.renewal.as_str()) {
         (Some(ms), _) => format!("renewed {} ago", duration::text(ms)),
         (None, "overdue") => "overdue".into(),
@@ -141,7 +141,7 @@ fn renewal(hold: &OwnerHoldStatus) -> String {
 }
 
 /// One crashed process does not show that its host is dead.
-fn living_warning(found: &OwnerStatus) -> Option<String> {
+fn living_warning(found: &OwnerHolds) -> Option<String> {
     let holds = |count| if count == 1 { "1 hold is".into() } else { format!("{count} holds are") };
     let fact = match (found.renewed_total, found.holds_total.saturating_sub(found.overdue_total)) {
         (0, 0) => return None,

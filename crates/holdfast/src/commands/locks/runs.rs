@@ -4,7 +4,7 @@ mod summary;
 
 use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
 use clap::{ArgGroup, Args};
-use holdfast_api::latest::{
+use holdfast_api::{
     ClearRunsRequest, CompletedRun, ErrorCode, LIST_LIMIT_MAX, RunCleared, RunList, RunsCleared,
 };
 use holdfast_client::{Answer, CallError, Client, Consistency};
@@ -194,7 +194,7 @@ fn interrupted(error: &CallError, cleared: u64) -> Failure {
 
 fn failure(error: &CallError) -> Failure {
     match error {
-        CallError::Refused(refusal) if refusal.latest_code() == Some(ErrorCode::NotFound) => {
+        CallError::Refused(refusal) if refusal.code == Some(ErrorCode::NotFound) => {
             Failure::other(UNSUPPORTED)
         }
         _ => Failure::of_call(error),

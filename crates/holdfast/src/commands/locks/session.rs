@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use holdfast_client::api::{Fenced, SessionRenewed, Token};
+use holdfast_client::api::{Fenced, Token};
 use holdfast_client::{SessionPage, SessionRef, fresh_token};
 
 use super::force::InterventionArgs;
@@ -142,14 +142,14 @@ fn renew(args: KnownSessionArgs) -> Result<(), Failure> {
     let renewal = async {
         let response = client.renew_session(&session).await?;
         // This is not a failure, because a renewal loop must keep the session's other locks.
-        for Fenced { name, fence } in response.parse::<SessionRenewed>()?.forced {
+        for Fenced { name, fence } in &response.forced {
             note(&format!(
                 "an operator force-released {name:?} (fence {fence}). Stop the work that this lock protects"
             ));
         }
         Ok(response)
     };
-    call_and_print(renewal, &args.output, print::renewed_session)
+    call_and_print(renewal, &args.output, |renewed| print::renewed_session(&renewed.session))
 }
 
 fn end(args: KnownSessionArgs) -> Result<(), Failure> {

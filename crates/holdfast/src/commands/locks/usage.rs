@@ -5,7 +5,7 @@ mod summary;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use holdfast_api::latest::{LIST_LIMIT_MAX, LockList, SessionList};
+use holdfast_api::{LIST_LIMIT_MAX, LockList, SessionList};
 use holdfast_client::{CallError, Client, Consistency};
 
 use self::summary::Summary;

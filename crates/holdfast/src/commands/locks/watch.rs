@@ -1,7 +1,7 @@
 //! `holdfast watch`: the events of locks.
 
 use clap::Args;
-use holdfast_api::latest::LockEvent;
+use holdfast_api::LockEvent;
 use holdfast_client::{Watch, WatchItem};
 
 use crate::api::{ClientArgs, OutputArgs, client};

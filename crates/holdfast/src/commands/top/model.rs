@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use holdfast_api::latest::{Cluster, LockEvent, LockSummary, Overview};
+use holdfast_api::{Cluster, LockEvent, LockSummary, Overview};
 
 use super::metrics::{Fsyncs, Metrics, RedisPort};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
-use holdfast_api::latest::{Cluster, LockEvent, Overview};
+use holdfast_api::{Cluster, LockEvent, Overview};
 use holdfast_client::{CallError, Client, Consistency, WatchItem};
 use tokio::sync::mpsc;
 

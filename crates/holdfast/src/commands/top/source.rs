@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use holdfast_api::latest::Cluster;
+use holdfast_api::Cluster;
 use holdfast_client::{CallError, Client};
 use tokio::sync::watch;
 
@@ -35,7 +35,7 @@ impl Source {
 
     /// The status of a node that knows a leader, if any does. The health is `unknown` if a majority may be running but unreachable.
     pub(super) async fn cluster(&self) -> Result<Cluster, CallError> {
-        let mut own: Cluster = self.client().cluster().await?.parse()?;
+        let mut own = self.client().cluster().await?.value;
         if own.leader_id.is_some() {
             return Ok(own);
         }
@@ -86,7 +86,7 @@ impl Source {
         let mut args = ClientArgs { timeout: NODE_TIMEOUT, ..self.args.clone() };
         args.connection.endpoints = vec![url.clone()];
         let response = api::client(&args).ok()?.cluster().await;
-        Some((url, response.and_then(|response| response.parse())))
+        Some((url, response.map(|response| response.value)))
     }
 
     fn move_to(&self, url: String) {

@@ -2,7 +2,7 @@
 
 mod columns;
 
-use holdfast_api::latest::{LockSummary, LockTotals};
+use holdfast_api::{LockSummary, LockTotals};
 use holdfast_core::format_bytes;
 use ratatui_core::buffer::Buffer;
 use ratatui_core::layout::Rect;

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_api::latest::BYTE_ORDER_MARK;
+use holdfast_api::BYTE_ORDER_MARK;
 use holdfast_redis::{Protocol, Reply};
 use holdfast_replica::network::{Resolver, connect_any};
 use holdfast_tls::rustls::ClientConfig;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_api::upstream::KeyGroup;
+use holdfast_api::KeyGroup;
 
 use crate::redis::upstream::server::{Content, RemoteKey, printable};
 

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::upstream::{HandBackRequest, RedisStore, RedisSwitched};
+use holdfast_api::{HandBackRequest, RedisStore, RedisSwitched};
 use holdfast_core::keys::Key;
 use holdfast_core::upstream::{Phase, Reach, Server, Transition, UpstreamState};
 use holdfast_replica::requests::Consistency;

@@ -4,7 +4,7 @@
 //! recorded then. By default, only keys that the cluster changed are overwritten or deleted. A conflict that the rules
 //! for locks and counters cannot resolve blocks the hand-back until the operator resolves it.
 
-use holdfast_api::upstream::{HandBackRequest, MissingKeys};
+use holdfast_api::{HandBackRequest, MissingKeys};
 use holdfast_core::upstream::Fingerprint;
 use holdfast_redis::parse_integer;
 

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use holdfast_api::latest::LIST_LIMIT_DEFAULT;
-use holdfast_api::upstream::{
-    HandBackRequest, RedisNode, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
+use holdfast_api::{
+    HandBackRequest, LIST_LIMIT_DEFAULT, RedisNode, RedisStatus, RedisStore, RedisSwitched, TakeOverRequest,
 };
 use holdfast_core::upstream::Transition;
 

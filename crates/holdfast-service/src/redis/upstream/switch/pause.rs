@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::latest::ErrorCode;
-use holdfast_api::upstream::{RedisStore, RedisSwitched};
+use holdfast_api::{ErrorCode, RedisStore, RedisSwitched};
 use holdfast_core::upstream::{Server, Transition, UpstreamState};
 use holdfast_redis::Protocol;
 use holdfast_replica::requests::PAUSE_TIMEOUT;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_api::upstream::HandBackRequest;
+use holdfast_api::HandBackRequest;
 use holdfast_core::keys::{Blob, Draft, Key};
 use holdfast_core::upstream::Originals;
 

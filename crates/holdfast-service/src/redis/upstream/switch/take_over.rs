@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_api::upstream::{RedisStore, RedisSwitched, TakeOverRequest};
+use holdfast_api::{RedisStore, RedisSwitched, TakeOverRequest};
 use holdfast_core::keys::{Draft, Key, Refusal};
 use holdfast_core::upstream::{Phase, Transition, UpstreamState};
 use holdfast_core::{ClusterVersion, format_bytes, format_duration};

@@ -1,6 +1,6 @@
 //! Counts completed runs by prefix and by owner.
 
-use holdfast_api::latest::CompletedRun;
+use holdfast_api::CompletedRun;
 use holdfast_core::host_of;
 use serde_json::{Value, json};
 

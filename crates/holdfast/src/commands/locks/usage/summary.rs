@@ -2,7 +2,7 @@
 
 use std::ops::AddAssign;
 
-use holdfast_api::latest::Lock;
+use holdfast_api::Lock;
 use holdfast_core::{covers_owner, host_of};
 use serde::Serialize;
 

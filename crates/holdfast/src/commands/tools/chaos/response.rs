@@ -1,6 +1,6 @@
 //! Turns HTTP responses into outcomes of the history. The history must never say more than the client knows.
 
-use holdfast_api::latest::{ErrorCode, GrantMany, Released, ReleasedMany};
+use holdfast_api::{ErrorCode, GrantMany, Released, ReleasedMany};
 use holdfast_history::{Code, Holder, Mode, Outcome, Refusal, Success};
 use serde::Deserialize;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Divides the width of a table between lock names and owners, and shortens owners that do not fit.
 
-use holdfast_api::latest::LockSummary;
+use holdfast_api::LockSummary;
 use ratatui_core::text::Span;
 
 use crate::output::contention;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use holdfast_api::latest::{Cluster, HoldSummary, Overview, Timeline};
+use holdfast_api::{Cluster, HoldSummary, Overview, Timeline};
 use serde_json::json;
 
 use super::*;
