@@ -1,5 +1,6 @@
 //! Nodes that start, fail, restart, join, leave and are upgraded.
 
+mod client_urls;
 mod failover;
 mod host_environment;
 mod host_names;

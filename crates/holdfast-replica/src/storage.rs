@@ -3,6 +3,7 @@
 pub(crate) mod advice;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod backup;
+pub(crate) mod client_urls;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub mod disk;
 pub(crate) mod history;

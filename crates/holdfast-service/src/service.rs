@@ -160,7 +160,7 @@ impl Service {
 
     /// The last known client URL of each member.
     pub fn member_urls(&self) -> Vec<String> {
-        self.overview.cluster.borrow().client_urls().map(str::to_owned).collect()
+        self.replica.client_urls().into_values().collect()
     }
 
     /// Waits for one more sample of the cluster if the URL of a member is not known yet, as after a start.

@@ -21,6 +21,7 @@ use crate::raft::consensus::Consensus;
 use crate::runtime::env::{CallKind, NodeId, PeerAddress, PeerLane, Runtime, Transport};
 use crate::runtime::local_node::LocalNode;
 use crate::runtime::settings::CALL_TIMEOUT;
+use crate::storage::client_urls::ClientUrls;
 use crate::storage::stores::Storage;
 
 /// A slower member counts as unreachable.
@@ -88,7 +89,26 @@ impl<R: Runtime> Reports<R> {
             .insert(peer.node, report.leader_priority());
         self.contacts.note(peer.node, Direction::Outgoing);
         self.contacts.note_round_trip(peer.node, asked.elapsed());
+        self.note_client_url(peer.node, &report.client_url);
         Some(report)
+    }
+
+    fn note_client_url(&self, node: NodeId, url: &String) {
+        self.storage.client_urls.change(|urls| {
+            let is_new = urls.get(&node) != Some(url);
+            if is_new {
+                urls.insert(node, url.clone());
+            }
+            is_new
+        });
+    }
+
+    /// The last known client URL of each current member, including this node.
+    pub(crate) fn client_urls(&self) -> ClientUrls {
+        let (mut urls, membership) = (self.storage.client_urls.get(), self.consensus.membership());
+        urls.insert(self.node.id, self.node.client_url.clone());
+        urls.retain(|node, _| membership.addr(*node).is_some());
+        urls
     }
 
     /// Whether enough voters have a broken link with this node that they would replace it as the leader.

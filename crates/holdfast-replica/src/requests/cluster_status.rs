@@ -48,6 +48,8 @@ pub struct ClusterStatus {
     pub upstream: Phase,
     /// All members, by id.
     pub members: Vec<Member>,
+    /// The last known client URLs of the members that did not respond.
+    pub last_known_urls: BTreeMap<NodeId, String>,
     /// The cluster's health, with reasons.
     pub health: ClusterHealth,
 }
@@ -107,6 +109,11 @@ impl<R: Runtime> Replica<R> {
         *self.0.reports.vitals.lock().expect("the mutex is not poisoned") = Some(vitals);
     }
 
+    /// The last known client URL of each current member, even one that has been down since before this node started.
+    pub fn client_urls(&self) -> BTreeMap<NodeId, String> {
+        self.0.reports.client_urls()
+    }
+
     /// The cluster status. Waits at most half a second for the members' reports.
     pub async fn cluster(&self) -> ClusterStatus {
         let inner = &self.0;
@@ -163,6 +170,8 @@ impl<R: Runtime> Replica<R> {
         let cluster = inner.effects.progress.get().cluster;
         let reported = reports.iter().map(|report| report.as_ref().map(MemberVersions::of));
         let ranges: Vec<_> = members.iter().map(|member| member.id).zip(reported).collect();
+        let mut last_known_urls = self.client_urls();
+        last_known_urls.retain(|node, _| !is_responding(*node));
         ClusterStatus {
             cluster_id: cluster.map(|id| id.to_string()),
             node_id: inner.node.id,
@@ -176,6 +185,7 @@ impl<R: Runtime> Replica<R> {
             replica_matches: inner.comparison.matches(),
             upstream: self.upstream_stage().phase,
             members,
+            last_known_urls,
             health,
         }
     }

@@ -162,6 +162,7 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     if options.is_exposed && options.initial_cluster.is_empty() {
         tasks.start_finite("single node", warn_of_new_cluster(replica.0.bootstrap.clone()));
     }
+    tasks.start("client URLs", replica.0.storage.clone().save_client_urls());
     let other_clusters = &replica.0.other_clusters;
     other_clusters.remember_addresses(); // Before this node announces a new one.
     tasks.start_finite("former addresses", other_clusters.clone().watch_addresses(peering.clone()));

@@ -16,6 +16,7 @@ use crate::runtime::directory_refusal::DirectoryRefusal;
 use crate::runtime::env::{Disk, NodeId, Runtime, random_u128};
 use crate::runtime::watch::Watched;
 use crate::storage::advice::WHAT_TO_DO;
+use crate::storage::client_urls::{self, ClientUrls};
 use crate::storage::identity::{Identity, IdentityError};
 use crate::storage::lineage::Lineage;
 use crate::storage::log::{Log, LogError, LogLimits, LogPoint, TrimmedTail};
@@ -49,6 +50,8 @@ pub struct DataDir {
     pub(crate) registered: BTreeMap<NodeId, StorageId>,
     /// The lineage, including this boot.
     pub(crate) lineage: Watched<Lineage>,
+    /// The peers' client URLs, as last saved.
+    pub(crate) client_urls: ClientUrls,
     /// Set if the node had diverged from its cluster before this start.
     pub(crate) divergence: Option<DirectoryRefusal>,
 }
@@ -137,6 +140,7 @@ impl DataDir {
         lineage.save(&*disk).await.map_err(damaged)?;
         let (trimmed, lineage) = (report.trimmed, Watched::new(lineage));
         Ok(Self {
+            client_urls: client_urls::load(&*disk),
             disk,
             node_store,
             identity,

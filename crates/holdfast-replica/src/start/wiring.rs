@@ -220,13 +220,14 @@ async fn assemble<R: Runtime>(
     metrics: Arc<Metrics>,
 ) -> Components<R> {
     let (transport, tasks) = (parts.transport.clone(), Tasks::new());
-    let DataDir { disk, log, node_store, lineage, .. } = &parts.directory;
+    let DataDir { disk, log, node_store, lineage, client_urls, .. } = &parts.directory;
     let storage = Arc::new(Storage {
         disk: disk.clone(),
         log: log.clone(),
         node_store: node_store.clone(),
         history: Arc::new(HistoryStore::new(node_store.clone())),
         lineage: lineage.clone(),
+        client_urls: Watched::new(client_urls.clone()),
         log_disk_stats: parts.log_disk_stats.clone(),
         space: Space::of(disk).await,
     });

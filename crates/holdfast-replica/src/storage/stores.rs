@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::runtime::env::Disk;
 use crate::runtime::watch::Watched;
+use crate::storage::client_urls::{self, ClientUrls};
 use crate::storage::disk::DiskStats;
 use crate::storage::history::HistoryStore;
 use crate::storage::lineage::Lineage;
@@ -19,6 +20,8 @@ pub(crate) struct Storage {
     pub(crate) node_store: Arc<dyn NodeStore>,
     pub(crate) history: Arc<HistoryStore>,
     pub(crate) lineage: Watched<Lineage>,
+    /// The peers' last known client URLs. It may still include nodes that were removed.
+    pub(crate) client_urls: Watched<ClientUrls>,
     pub(crate) space: Space,
 }
 
@@ -32,6 +35,19 @@ impl Storage {
                 if let Err(error) = lineage.take().save(&*self.disk).await {
                     tracing::warn!(%error, "the lineage file cannot be saved");
                     return;
+                }
+            }
+        }
+    }
+
+    /// Saves the client URLs whenever they change after this call.
+    pub(crate) fn save_client_urls(self: Arc<Self>) -> impl Future<Output = ()> {
+        let mut urls = self.client_urls.watch();
+        async move {
+            loop {
+                urls.changed().await;
+                if let Err(error) = client_urls::save(&*self.disk, &urls.take()).await {
+                    tracing::warn!(%error, "the members' client URLs cannot be saved");
                 }
             }
         }

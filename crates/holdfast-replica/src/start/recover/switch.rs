@@ -63,7 +63,9 @@ fn state_files(directory: &Path) -> io::Result<Vec<String>> {
         let entry = entry?;
         let Ok(name) = entry.file_name().into_string() else { continue };
         let is_state = is_identity(&name)
-            || ["lineage.", "log-", "refused.", "snap-"].iter().any(|kind| name.starts_with(kind));
+            || ["client-urls.", "lineage.", "log-", "refused.", "snap-"]
+                .iter()
+                .any(|kind| name.starts_with(kind));
         if is_state && entry.file_type()?.is_file() {
             names.push(name);
         }
