@@ -1,5 +1,6 @@
 //! Cluster membership: bootstrap, membership changes, the cluster version, and split-brain detection.
 
+pub(crate) mod boot_sync;
 pub(crate) mod boots;
 pub(crate) mod bootstrap;
 pub(crate) mod divergence;

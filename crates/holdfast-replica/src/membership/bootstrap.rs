@@ -32,7 +32,6 @@ use crate::propose::error::RequestError;
 use crate::raft::codec;
 use crate::raft::consensus::Consensus;
 use crate::raft::founding::{FIRST_POINT, meta_of, vote_of_founder};
-use crate::raft::leadership::Leader;
 use crate::raft::listener::Progress;
 use crate::raft::network::{ChunkCall, ChunkReply};
 use crate::runtime::env::{
@@ -47,7 +46,6 @@ use crate::storage::stores::Storage;
 /// The pause between rounds doubles up to `PAUSE_MAX`.
 const PAUSE_MIN: Duration = Duration::from_millis(20);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-const FOLLOW_EVERY: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// After a slow DNS lookup, the first call can fail because the link is backing off or is still connecting.
@@ -157,30 +155,6 @@ impl<R: Runtime> Bootstrap<R> {
         }
         let what = self.obstacle().unwrap_or_default();
         Err(RequestError::NoLeader(format!("the cluster cannot start: {what}")))
-    }
-
-    /// Periodically copies the members' last boots from the leader. The leader records any that it has missed.
-    pub(crate) async fn sync_boots(self: Arc<Self>) {
-        loop {
-            R::sleep(FOLLOW_EVERY).await;
-            let leader = match self.consensus.leadership.leader() {
-                Leader::Other(leader) => leader,
-                Leader::Me(_) => {
-                    self.boots.record_followers();
-                    continue;
-                }
-                Leader::Nobody(_) => continue,
-            };
-            let Ok(mut last_boots) = self.introduction_of(&leader).await.map(|intro| intro.last_boots) else {
-                continue;
-            };
-            last_boots.remove(&self.node.id);
-            self.storage.lineage.change(|lineage| {
-                let is_new = lineage.peers != last_boots;
-                lineage.peers = last_boots;
-                is_new
-            });
-        }
     }
 
     fn stage(&self) -> Stage {

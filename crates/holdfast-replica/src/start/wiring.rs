@@ -24,6 +24,7 @@ use crate::maintenance::comparison::Comparison;
 use crate::maintenance::elections::Elections;
 use crate::maintenance::memory_budget::MemoryBudget;
 use crate::maintenance::{faulty_leader, leader_probe, tombstones};
+use crate::membership::boot_sync;
 use crate::membership::boots::{BootTracker, LeadersLogs};
 use crate::membership::bootstrap::{Bootstrap, BootstrapState};
 use crate::membership::members::{ChangeLock, Members};
@@ -414,7 +415,7 @@ fn start_tasks<R: Runtime>(
     tasks.start_finite("lineage", storage.clone().save_lineage());
     tasks.start_finite("refusal", components.boots.clone().stop_when_refused());
     tasks.start("other clusters", components.other_clusters.clone().run());
-    tasks.start("boots", bootstrap.clone().sync_boots());
+    tasks.start("boots", boot_sync::run(bootstrap.clone()));
     tasks.start_finite("version", components.members.clone().raise_version());
     tasks.start("leader probe", leader_probe::run(components.reports.clone()));
     tasks.start("faulty leader", faulty_leader::run(components.reports.clone(), bootstrap.clone()));
