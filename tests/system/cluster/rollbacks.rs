@@ -42,6 +42,26 @@ async fn assert_reports_divergence(cluster: &Cluster, node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn peers_only_suspect_a_rollback_and_the_node_that_stops_gives_the_advice() {
+    let cluster = Cluster::start(3).await;
+    let id = cluster.others(cluster.leader().await)[0];
+    let (node, snapshot) = (cluster.node(id), snapshot(&cluster, id));
+    write_entries(&cluster).await;
+    node.kill();
+    fs::remove_dir_all(node.data_dir()).unwrap();
+    fs::rename(snapshot, node.data_dir()).unwrap();
+    node.start();
+    assert!(!node.exited(PATIENCE).await.success());
+    assert!(node.log().contains("holdfast recover"), "{}", node.log());
+    let logs = eventually(PATIENCE, "a peer logs its suspicion", async || {
+        let logs: String = cluster.others(id).into_iter().map(|peer| cluster.node(peer).log()).collect();
+        logs.contains("may have been rolled back").then_some(logs)
+    })
+    .await;
+    assert!(!logs.contains("holdfast recover"), "{logs}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_intact_node_stays_out_of_a_rolled_back_cluster_and_can_be_recovered() {
     let cluster = Cluster::start(3).await;
     let snapshots = [1, 2].map(|id| (cluster.node(id), snapshot(&cluster, id)));

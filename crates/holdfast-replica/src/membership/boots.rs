@@ -44,27 +44,27 @@ pub(crate) struct BootTracker<R: Runtime> {
 }
 
 impl<R: Runtime> BootTracker<R> {
-    /// Rejects a member whose data directory is an older copy or was rolled back.
+    /// Rejects a member whose data directory appears to be an older copy or to have been rolled back.
+    ///
+    /// A handshake that was delayed looks the same, and only its sender can tell. So the refusal has no advice, which the
+    /// sender adds if it stops.
     pub(crate) fn check_boot(&self, hello: &Hello) -> Result<(), Refusal> {
         let Hello { node, storage, boot, boots, .. } = hello;
         if_planted!(OlderCopyLetIn, return Ok(()));
         match self.storage.lineage.get().compare_boot(*node, *storage, *boot, boots) {
             BootOrder::Same => return Ok(()),
             BootOrder::OlderCopy(known) => {
-                return Err(Refusal::new(
-                    RefusalReason::OlderCopy,
-                    older_copy(*node, *boot, known).to_string(),
-                ));
+                return Err(Refusal::new(RefusalReason::OlderCopy, older_copy(*node, *boot, known)));
             }
             BootOrder::Later => {}
         }
         let stored = self.stored_by(*node).unwrap_or(0);
         if let Some(last) = hello.last_index.filter(|last| last + LOST_ENTRIES_MAX < stored) {
-            let why = DirectoryRefusal::ByMember(format!(
-                "node {node} had stored the log up to entry {stored}, and now has it only up to entry \
-                 {last}: its disk was rolled back to an older state"
-            ));
-            return Err(Refusal::new(RefusalReason::LostEntries, why.to_string()));
+            let why = format!(
+                "node {node} had stored the log up to entry {stored}, but reported only entry {last} when it \
+                 connected, so its disk may have been rolled back to an older state"
+            );
+            return Err(Refusal::new(RefusalReason::LostEntries, why));
         }
         let leads = self.consensus.leadership.leading().is_some();
         self.storage.lineage.change(|lineage| {
@@ -105,7 +105,7 @@ impl<R: Runtime> BootTracker<R> {
         let reported = Lineage { peers: last_boots.clone(), ..Lineage::default() };
         match reported.compare_boot(self.node.id, self.node.storage.0, boot, &boots) {
             BootOrder::OlderCopy(known) if !planted(Bug::OlderCopyLetIn) => {
-                Some(older_copy(self.node.id, boot, known))
+                Some(DirectoryRefusal::ByMember(older_copy(self.node.id, boot, known)))
             }
             _ => None,
         }
@@ -187,10 +187,10 @@ impl LeadersLogs {
     }
 }
 
-fn older_copy(node: NodeId, boot: u64, known: KnownPeer) -> DirectoryRefusal {
-    DirectoryRefusal::ByMember(format!(
+fn older_copy(node: NodeId, boot: u64, known: KnownPeer) -> String {
+    format!(
         "node {node}'s data directory is an older copy: another copy of it was started since (start {}, this one is start \
          {boot})",
         known.record.boot
-    ))
+    )
 }

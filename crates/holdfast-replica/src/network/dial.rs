@@ -122,7 +122,7 @@ async fn handshake(link: &Link, mut stream: PeerStream) -> Result<Connection, Di
             )))
         }
         HandshakeResponse::Refused { code, mut text, ancestry } => {
-            // Older versions advise deleting the data directory first.
+            // This node stops, so it adds the advice. That replaces any advice that the peer has sent.
             if let Some(RefusalReason::OlderCopy | RefusalReason::LostEntries) =
                 RefusalReason::from_number(code)
             {

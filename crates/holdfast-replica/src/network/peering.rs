@@ -183,7 +183,13 @@ impl Peering {
     /// Counts a refusal and logs it.
     pub(super) fn refuse(&self, source: impl Display, refusal: &Refusal) {
         self.stats.refused(refusal.reason);
-        self.warn_throttled(source, refusal.reason.name(), &refusal.text);
+        let caveat = match refusal.reason {
+            RefusalReason::LostEntries => {
+                ". If so, that node stops and logs what to do. If it keeps running, the handshake was only delayed"
+            }
+            _ => "",
+        };
+        self.warn_throttled(source, refusal.reason.name(), format_args!("{}{caveat}", refusal.text));
     }
 
     /// Logs that a connection was closed because the peer's certificate became invalid. A peer with a renewed
