@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
-use crate::storage::disk::owner::{create_directory, give_to_owner_of};
+use crate::storage::disk::owner::{create_private_directory, give_to_owner_of};
 
 const MAKING: &str = "recovered";
 const READY: &str = "recovered.ready";
@@ -18,7 +18,7 @@ const DONE: &str = "recovered.done";
 pub(super) fn begin(directory: &Path) -> io::Result<PathBuf> {
     let making = directory.join(MAKING);
     remove_directory(&making)?;
-    create_directory(&making)?;
+    create_private_directory(&making)?;
     Ok(making)
 }
 

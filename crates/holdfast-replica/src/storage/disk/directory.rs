@@ -11,7 +11,7 @@ use rustix::fs::{StatVfs, statvfs};
 
 use super::directory_guard::DirectoryGuard;
 use super::lane::Lane;
-use super::owner::{create_directory, give_to_owner_of};
+use super::owner::{create_private_directory, give_to_owner_of};
 use super::stats::DiskStats;
 use crate::runtime::env::{Disk, DiskDone, DiskLane, DiskOp};
 
@@ -175,9 +175,9 @@ impl DirectoryDisk {
     }
 }
 
-/// Creates the data directory so that it outlives a power cut.
+/// Creates the data directory so that it outlives a power cut. It is private, because it contains Redis values.
 fn create_durably(directory: &Path) -> io::Result<()> {
-    create_directory(directory)?;
+    create_private_directory(directory)?;
     let above = fs::canonicalize(directory)?;
     match above.parent() {
         Some(above) => File::open(above)?.sync_all(),

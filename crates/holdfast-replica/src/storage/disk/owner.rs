@@ -1,8 +1,8 @@
 //! Makes files created by root belong to the directory's owner, so that the service user can open them.
 
-use std::fs::{self, File};
+use std::fs::{self, DirBuilder, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, fchown};
 use std::path::Path;
 
 use rustix::process::geteuid;
@@ -57,12 +57,24 @@ pub(crate) fn give_all_to_owner_of(directory: &Path, made: &Path) -> io::Result<
 /// # Errors
 /// If it cannot be created, or something else is there.
 pub(crate) fn create_directory(directory: &Path) -> io::Result<()> {
+    create_with(&DirBuilder::new(), directory)
+}
+
+/// Like [`create_directory`], but only the owner can open a directory that this creates. Its parents get the usual mode.
+///
+/// # Errors
+/// As [`create_directory`].
+pub(crate) fn create_private_directory(directory: &Path) -> io::Result<()> {
+    create_with(DirBuilder::new().mode(0o700), directory)
+}
+
+fn create_with(builder: &DirBuilder, directory: &Path) -> io::Result<()> {
     if directory.as_os_str().is_empty() || directory.is_dir() {
         return Ok(());
     }
     let above = directory.parent().filter(|above| !above.as_os_str().is_empty()).unwrap_or(Path::new("."));
     create_directory(above)?;
-    match fs::create_dir(directory) {
+    match builder.create(directory) {
         Ok(()) => give_to_owner_of(above, &File::open(directory)?),
         // Created concurrently.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && directory.is_dir() => Ok(()),
@@ -88,6 +100,19 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let is_root = chown(directory.path(), Some(SERVICE.0), Some(SERVICE.1)).is_ok();
         test_support::require(is_root, "root").then_some(directory)
+    }
+
+    #[test]
+    fn only_a_new_directory_itself_is_private() {
+        let place = tempfile::tempdir().unwrap();
+        let mode = |path: &str| fs::metadata(place.path().join(path)).unwrap().mode() & 0o777;
+        for existing in ["usual", "existing"] {
+            fs::create_dir(place.path().join(existing)).unwrap();
+        }
+        for directory in ["parent/data/", "existing"] {
+            create_private_directory(&place.path().join(directory)).unwrap();
+        }
+        assert_eq!(["parent/data", "parent", "existing"].map(mode), [0o700, mode("usual"), mode("usual")]);
     }
 
     #[test]
