@@ -43,6 +43,7 @@ func newCluster(o options, s setup) *cluster {
 	for _, n := range c.nodes {
 		n.core = o.NodeCore
 		n.args = []string{
+			"env", "HOLDFAST_INSECURE=true",
 			o.Binary, "serve", "--node-id", fmt.Sprint(n.id), "--data-dir", c.path(n.name() + "-data"),
 			"--initial-cluster", strings.Join(members, ","), "--peer-listen", n.address(localHost, peerPort),
 			"--listen", n.address("0.0.0.0", clientPort), "--advertise", c.url(n, localHost),

@@ -1,6 +1,7 @@
 //! Nodes that start, fail, restart, join, leave and are upgraded.
 
 mod client_urls;
+mod creation;
 mod failover;
 mod host_environment;
 mod host_names;

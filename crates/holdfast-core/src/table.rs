@@ -204,6 +204,11 @@ impl LockTable {
         self.cluster.nodes.storage(node)
     }
 
+    /// How many nodes this cluster has had, including those that were removed.
+    pub fn nodes_len(&self) -> usize {
+        self.cluster.nodes.count()
+    }
+
     /// The last fence that was handed out; 0 if none was.
     pub fn last_fence(&self) -> u64 {
         self.counters.fence

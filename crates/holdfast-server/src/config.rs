@@ -91,7 +91,7 @@ pub struct ServeConfig {
     pub data_dir: PathBuf,
     /// The lock table's memory budget.
     pub table_budget: TableBudget,
-    /// The ids and peer addresses of the initial members. Empty for a single-node cluster.
+    /// The ids and peer addresses of the initial members. Empty if none are configured.
     pub initial_cluster: Vec<(u64, String)>,
     /// Base URLs of members of the cluster to join, if the directory is empty.
     pub join: Vec<String>,
@@ -129,6 +129,8 @@ pub struct ServeConfig {
     pub page_urls: Vec<String>,
     /// The node's loaded certificates, or `None` if TLS is disabled.
     pub tls: Option<NodeTls>,
+    /// Whether the node may create a cluster beyond loopback without certificates.
+    pub is_insecure: bool,
     /// `HOST:PORT` for probes and metrics over plain HTTP.
     pub health_listen: Option<String>,
     /// The Redis port and the Sentinel port.

@@ -34,3 +34,10 @@ pub enum ServeError {
     #[error("the node cannot continue: {0}")]
     Failed(String),
 }
+
+impl ServeError {
+    /// Whether the operator has to change the node's options, so that a restart would not help.
+    pub fn needs_other_options(&self) -> bool {
+        matches!(self, Self::Open(OpenError::WouldCreate(_)))
+    }
+}

@@ -1,11 +1,13 @@
 //! One node: its replica, its listeners, and its life from start to stop.
 
+mod creation;
 mod liveness;
 mod memory_limit;
 mod ports;
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::net::TcpListener;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
@@ -100,6 +102,7 @@ impl Node {
             listeners.peer.local_addr().map_err(|source| listen_error(&config.peer_listen, source))?;
         let peer_addr = config.peer_addr(peer_bound);
         let client_url = config.client_url(bound, &peer_addr);
+        let extra_bound: Vec<_> = listeners.extra_client.iter().flat_map(TcpListener::local_addr).collect();
         let client_listeners = ClientListeners::new(
             PortKind::Http,
             [listeners.client].into_iter().chain(listeners.extra_client),
@@ -110,10 +113,12 @@ impl Node {
             Arc::new(health_listeners.map_err(|source| listen_error("the health port", source))?);
         let redis_sockets = RedisSockets { redis: listeners.redis, sentinel: listeners.sentinel };
         let addresses = redis_sockets.advertised(&config.redis, &client_url);
-        let all_bound: Vec<_> = [bound, peer_bound].into_iter().chain(redis_sockets.bound()).collect();
-        // A development cluster prints a single warning about exposed ports for all its nodes.
+        let all_bound: Vec<_> =
+            [bound, peer_bound].into_iter().chain(extra_bound).chain(redis_sockets.bound()).collect();
+        // A development cluster may be exposed, and prints a single warning about that for all its nodes.
         let warned_of = if config.allows_flush { &[] } else { &all_bound[..] };
         let transport = Arc::new(Transport::new(config.tls.clone(), warned_of));
+        let objections = transport.exposed.map(|exposed| creation::objections(&config, exposed, &peer_addr));
         let mut tasks = JoinSet::new();
         tasks.spawn(transport.clone().watch_certificates());
         let audit = AuditLog::open(config.node_id, &config.audit).map_err(ServeError::Audit)?;
@@ -153,7 +158,7 @@ impl Node {
             client_url: client_url.clone(),
             initial_cluster: config.initial_cluster,
             mode,
-            is_exposed: transport.exposed.is_some(),
+            objections: objections.unwrap_or_default(),
             promotion: config.promotion,
             leader_priority: config.leader_priority,
             max_cluster_version: config.max_cluster_version,

@@ -46,5 +46,5 @@ pub mod node {
     pub use holdfast_replica::requests::{Check, CheckKind, NodeStatus, Severity, Warning};
     pub use holdfast_replica::runtime::env::PeerLane;
     pub use holdfast_replica::runtime::{Timing, TokioRuntime, histogram, request_timing};
-    pub use holdfast_replica::start::{NodeOptions, OpenError, StartMode};
+    pub use holdfast_replica::start::{CreationObjections, NodeOptions, OpenError, StartMode};
 }

@@ -11,6 +11,9 @@ readonly ADAPTED_WITHIN=10
 # shellcheck disable=SC2034 # For scenarios.
 readonly LONGER_THAN_A_LEASE=4
 
+# The nodes have no certificates, and listen on addresses of their own namespaces.
+export HOLDFAST_INSECURE=true
+
 declare -A NODE_PID=()
 FAULTS=0
 ORDER=()

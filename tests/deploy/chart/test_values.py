@@ -19,6 +19,13 @@ class Values(NamespaceTest):
         selected = self.get("pods", "--selector", "=".join(label))["items"]
         self.assertEqual([pod["metadata"]["name"] for pod in selected], ["open-holdfast-0"])
 
+    def test_only_a_release_without_tls_may_create_an_insecure_cluster(self):
+        for mode, expected in [("none", "true"), ("both", None)]:
+            self.helm(f"tls.mode={mode},replicas=1")
+            (container,) = self.get("statefulset", "holdfast")["spec"]["template"]["spec"]["containers"]
+            self.assertEqual({it["name"]: it.get("value") for it in container["env"]}.get("HOLDFAST_INSECURE"), expected)
+            self.assertIn('initial_cluster = "1=holdfast-0.holdfast-nodes:7201"', self.files()["holdfast-0.toml"])
+
     def test_the_notes_say_why_a_new_cluster_would_not_start(self):
         notes = self.helm("nodeIds.1=4", *EVERYTHING, "--dry-run=server", "--set=tls.certManager.enabled=false")
         self.assertIn("make-certs --operator", notes)

@@ -1,11 +1,7 @@
 //! Nodes that an operator takes for one cluster, although they are not.
 
-use std::process::Stdio;
-
-use holdfast_tests::{Cluster, LoopbackHost, PATIENCE, Setup, eventually, holdfast};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use holdfast_tests::{Cluster, LoopbackHost, PATIENCE, Setup, eventually};
 use tokio::net::TcpListener;
-use tokio::process::Command;
 
 use crate::observability::overview::typed;
 
@@ -58,33 +54,4 @@ async fn status_ignores_endpoints_that_fail() {
         url(&cluster),
     ];
     assert_eq!(typed(&endpoints.join(","), "cluster status --check").await.ok(), "");
-}
-
-#[tokio::test]
-async fn a_node_beyond_loopback_warns_when_it_creates_a_cluster_without_a_list() {
-    const WARNING: &str = "created a new cluster of one node";
-    let directory = tempfile::tempdir().unwrap();
-    for (start, data_dir, flags, warns) in [
-        ("a first start", "a", "--listen=0.0.0.0:0", true),
-        ("a restart", "a", "--listen=0.0.0.0:0", false),
-        ("only loopback", "b", "--listen=127.0.0.1:0", false),
-        ("a list", "c", "--listen=0.0.0.0:0 --initial-cluster=1=PEER", false),
-    ] {
-        let peer = LoopbackHost::choose().reserve(1)[0].peer.to_string();
-        let mut node = Command::new(holdfast())
-            .args(["serve", "--node-id=1", "--peer-listen", &peer, "--data-dir", data_dir])
-            .args(flags.replace("PEER", &peer).split(' '))
-            .current_dir(directory.path())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()
-            .unwrap();
-        let (mut lines, mut log) = (BufReader::new(node.stderr.take().unwrap()).lines(), String::new());
-        while !log.contains(if warns { WARNING } else { "leader elected" }) {
-            let line = tokio::time::timeout(PATIENCE, lines.next_line()).await.expect(start);
-            log += &line.unwrap().expect("the node keeps running");
-        }
-        node.kill().await.unwrap();
-        assert_eq!(log.contains(WARNING), warns, "{start}: {log}");
-    }
 }

@@ -68,6 +68,10 @@ impl Nodes {
         *self.0.entry(node).or_default().storage.get_or_insert(storage) == storage
     }
 
+    pub(crate) fn count(&self) -> usize {
+        self.0.len()
+    }
+
     pub(crate) fn storage(&self, node: NodeId) -> Option<StorageId> {
         self.0.get(&node)?.storage
     }

@@ -94,8 +94,6 @@ pub(crate) struct BootstrapState {
     is_blocked: AtomicBool,
     /// The index that this node had stored before its restart, according to its peers.
     had_stored: OnceLock<u64>,
-    /// This process has created the cluster.
-    has_created: Watched<bool>,
 }
 
 /// Whether the cluster has had a leader. Right after a restart only the log shows this: it extends past the initial
@@ -141,11 +139,6 @@ impl<R: Runtime> Bootstrap<R> {
     /// Why the bootstrap is blocked, if it is.
     pub(crate) fn obstacle(&self) -> Option<String> {
         self.state.obstacle.get()
-    }
-
-    /// Resolves if this process creates the cluster.
-    pub(crate) async fn created(&self) {
-        self.state.has_created.wait_for(|has_created| *has_created).await;
     }
 
     /// Rejects calls while the bootstrap is blocked.
@@ -341,7 +334,6 @@ impl<R: Runtime> Bootstrap<R> {
             let table = LockTable::bootstrap(cluster, directories, (self.node.wall_clock)());
             self.install_first_state(&table.at_version(version)).await?;
             tracing::info!(%cluster, "created a new cluster");
-            self.state.has_created.set(true);
         }
         Ok(obstacles)
     }

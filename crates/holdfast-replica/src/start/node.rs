@@ -13,7 +13,6 @@ use openraft_rt_tokio::TokioRuntime;
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::leader::changes::Promotion;
 use crate::leader::waiter_liveness::send_waiters_away;
-use crate::membership::bootstrap::Bootstrap;
 use crate::membership::host_names;
 use crate::network::{self, AddressBook, Peering, TcpTransport};
 use crate::raft::poison::PoisonEntry;
@@ -21,6 +20,7 @@ use crate::requests::replica::Replica;
 use crate::requests::watch::EventStream;
 use crate::runtime::env::{Disk, DiskLane, NodeId};
 use crate::runtime::settings::{Housekeeping, Timing};
+use crate::start::creation::CreationObjections;
 use crate::start::known_peers::KnownPeers;
 use crate::start::open::{DataDir, OpenError};
 use crate::start::recover;
@@ -56,8 +56,8 @@ pub struct NodeOptions {
     pub initial_cluster: Vec<(NodeId, String)>,
     /// Whether the node forms a cluster, if it has none yet.
     pub mode: StartMode,
-    /// Whether the node listens on an address that other machines can reach.
-    pub is_exposed: bool,
+    /// Why the node must not start if it would create a cluster.
+    pub objections: CreationObjections,
     /// Whether it stays a learner.
     pub promotion: Promotion,
     /// The leader transfers leadership to a voter with a higher priority.
@@ -93,7 +93,7 @@ impl NodeOptions {
             client_url: format!("http://node-{node_id}"),
             initial_cluster: Vec::new(),
             mode: StartMode::Form,
-            is_exposed: false,
+            objections: CreationObjections::default(),
             promotion: Promotion::WhenCaughtUp,
             leader_priority: 0,
             max_cluster_version: None,
@@ -132,7 +132,8 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     let listed = options.initial_cluster.iter().cloned().collect();
     let listener = listen(options.peer_listener)?;
     let (disk, directory) =
-        open_data_dir(options.data_dir, options.node_id, options.supported_versions).await?;
+        open_data_dir(options.data_dir, options.node_id, options.supported_versions, options.objections)
+            .await?;
     let identity = Arc::new(directory.peer_identity(&options.version));
     let known_peers = KnownPeers::new(&directory);
     let peering = Peering::new(identity.clone(), Arc::new(known_peers.clone())).with_tls(options.tls);
@@ -159,9 +160,6 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     .await?;
     known_peers.follow(&replica);
     let tasks = &replica.0.tasks;
-    if options.is_exposed && options.initial_cluster.is_empty() {
-        tasks.start_finite("single node", warn_of_new_cluster(replica.0.bootstrap.clone()));
-    }
     tasks.start("client URLs", replica.0.storage.clone().save_client_urls());
     let other_clusters = &replica.0.other_clusters;
     other_clusters.remember_addresses(); // Before this node announces a new one.
@@ -192,25 +190,20 @@ async fn open_and_start(options: NodeOptions) -> Result<NodeReplica, OpenError> 
     Ok(replica)
 }
 
-/// A forgotten list or a lost volume looks like the first start of a single node, so only the operator can tell them apart.
-async fn warn_of_new_cluster(bootstrap: Arc<Bootstrap<TokioRuntime>>) {
-    bootstrap.created().await;
-    tracing::warn!(
-        "this node has created a new cluster of one node, because it has no data and neither --initial-cluster nor --join. \
-         It shares no locks with any other node. If it should be part of a larger cluster, stop it, empty its data \
-         directory, and start it with one of these options"
-    );
-}
-
 /// Opening reads the whole log and all snapshots, so it runs on blocking threads.
 async fn open_data_dir(
     path: PathBuf,
     node_id: NodeId,
     supported_versions: VersionRange,
+    objections: CreationObjections,
 ) -> Result<(Arc<DirectoryDisk>, DataDir), OpenError> {
     let aborted = |error| OpenError::Directory(format!("the data directory cannot be opened: {error}"));
-    let disk = tokio::task::spawn_blocking(move || DirectoryDisk::open(&path));
-    let disk = Arc::new(disk.await.map_err(aborted)?.map_err(refused_directory)?);
+    let early = objections.clone();
+    let disk = tokio::task::spawn_blocking(move || {
+        early.check_unopened(&path)?;
+        DirectoryDisk::open(&path).map_err(refused_directory)
+    });
+    let disk = Arc::new(disk.await.map_err(aborted)??);
     wait_for_room(disk.clone()).await;
     let opened = tokio::task::spawn_blocking(move || {
         recover::finish(disk.directory()).map_err(|error| {
@@ -220,9 +213,11 @@ async fn open_data_dir(
             .map_err(|error| OpenError::Directory(format!("the node store cannot be opened: {error}")))?;
         let directory =
             DataDir::open::<TokioRuntime>(disk.clone(), Arc::new(node_store), node_id, supported_versions);
-        Ok((disk, tokio::runtime::Handle::current().block_on(directory)?))
+        Ok::<_, OpenError>((disk, tokio::runtime::Handle::current().block_on(directory)?))
     });
-    opened.await.map_err(aborted)?
+    let (disk, directory) = opened.await.map_err(aborted)??;
+    objections.check(&directory).await?;
+    Ok((disk, directory))
 }
 
 fn first_members(options: &NodeOptions) -> Result<BTreeMap<NodeId, String>, OpenError> {

@@ -289,6 +289,9 @@ pub enum OpenError {
     /// The options contradict each other or the data directory.
     #[error("{0}")]
     Refused(String),
+    /// The node would create a cluster, which its options do not allow.
+    #[error("{0}")]
+    WouldCreate(String),
     /// The data directory cannot be used.
     #[error("{0}")]
     Directory(String),

@@ -32,6 +32,8 @@ pub struct RestoreOptions {
     pub node_id: NodeId,
     /// The ids and peer addresses (`HOST:PORT`) of all initial members of the new cluster.
     pub members: BTreeMap<NodeId, String>,
+    /// Whether the operator has listed the members. Otherwise `members` has only this node.
+    pub are_members_listed: bool,
     /// Whether to keep the holds. This must be the same on all initial members.
     pub holds: RestoredHolds,
 }
@@ -105,6 +107,21 @@ pub enum RestoreError {
     /// The member list does not include this node.
     #[error("the initial cluster does not include this node (id {0}). Nothing was written")]
     NotListed(NodeId),
+    /// The backup may be of several members, which would each become a separate cluster.
+    #[error(
+        "cannot determine the members of the new cluster, because the backup's cluster has had {nodes} nodes and no list \
+         is configured. Nothing was written. Pass the same --initial-cluster, with all members, on every node that you \
+         restore. To replace one node of a running cluster, start it with --join instead. Only if this node is to be the \
+         whole cluster, pass --initial-cluster {node_id}={peer_addr}"
+    )]
+    MembersUnknown {
+        /// How many nodes the backup's cluster has had, including removed ones.
+        nodes: usize,
+        /// This node.
+        node_id: NodeId,
+        /// Its peer address.
+        peer_addr: String,
+    },
     /// The data directory is not empty.
     #[error(
         "the data directory {} is not empty: it contains {found:?}. Specify an empty or new directory, or \
@@ -149,14 +166,15 @@ pub enum RestoreError {
 /// # Errors
 /// The backup is fully verified before anything is written. See [`RestoreError`].
 pub async fn restore(options: RestoreOptions) -> Result<Restored, RestoreError> {
-    let RestoreOptions { file, data_dir, node_id, members, holds } = options;
-    if !members.contains_key(&node_id) {
-        return Err(RestoreError::NotListed(node_id));
-    }
+    let RestoreOptions { file, data_dir, node_id, members, are_members_listed, holds } = options;
+    let peer_addr = members.get(&node_id).ok_or(RestoreError::NotListed(node_id))?.clone();
     check_empty(&data_dir)?;
     let source = fs::File::open(&file).map(io::BufReader::new).map_err(BadBackup::from);
     let (backup, len, mut table) =
         source.and_then(read).map_err(|source| RestoreError::Backup { file, source })?;
+    if !are_members_listed && table.nodes_len() > 1 {
+        return Err(RestoreError::MembersUnknown { nodes: table.nodes_len(), node_id, peer_addr });
+    }
     let initial_config = reseed::<TokioRuntime>(&mut table, &backup, node_id, members, holds)?;
     let disk: Arc<dyn Disk> = Arc::new(DirectoryDisk::open(&data_dir)?);
     let io = |source| RestoreError::Io { directory: data_dir.clone(), source };

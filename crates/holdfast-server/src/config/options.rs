@@ -91,6 +91,8 @@ pub struct ServeOptions {
     pub page_urls: Option<String>,
     /// The node's certificate directory.
     pub certs: Option<PathBuf>,
+    /// Whether the node may create a cluster beyond loopback without certificates.
+    pub insecure: Option<bool>,
     /// `only` or `both`.
     pub tls: Option<String>,
     /// `PATTERN,PATTERN,…`: the certificate names that identify nodes.
@@ -168,6 +170,7 @@ impl ServeOptions {
             page_hosts: given(self.page_hosts).or(fallback.page_hosts),
             page_urls: given(self.page_urls).or(fallback.page_urls),
             certs: given_path(self.certs).or(fallback.certs),
+            insecure: self.insecure.or(fallback.insecure),
             tls: given(self.tls).or(fallback.tls),
             peer_names: given(self.peer_names).or(fallback.peer_names),
             operator_names: given(self.operator_names).or(fallback.operator_names),

@@ -91,6 +91,7 @@ impl ServeOptions {
             page_hosts: page_hosts(self.page_hosts)?,
             page_urls: page_urls(self.page_urls)?,
             tls,
+            is_insecure: self.insecure == Some(true),
             health_listen: host_port("health_listen", self.health_listen)?,
             redis_upstream: upstream::resolve(
                 self.redis_upstream,

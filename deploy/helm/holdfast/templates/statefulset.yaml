@@ -74,6 +74,8 @@ spec:
             - {name: HOLDFAST_CERTS, value: /etc/holdfast-certs}
             # A cluster that runs without certificates needs `both` first (docs/operate/kubernetes.md).
             - {name: HOLDFAST_TLS, value: {{ .Values.tls.mode }}}
+            {{- else }}
+            - {name: HOLDFAST_INSECURE, value: "true"}
             {{- end }}
             - {name: HOLDFAST_LOG_FORMAT, value: json}
             {{- with int .Values.maxClusterVersion }}

@@ -56,6 +56,14 @@ pub(crate) fn finish(directory: &Path) -> io::Result<()> {
     remove_directory(&directory.join(MAKING))
 }
 
+/// Whether a directory is missing, or is known to have neither state files nor a committed recovery.
+pub(crate) fn has_no_state(directory: &Path) -> bool {
+    match state_files(directory) {
+        Ok(names) => names.is_empty() && !directory.join(READY).exists(),
+        Err(error) => error.kind() == ErrorKind::NotFound,
+    }
+}
+
 /// The names of the state files, without the node store and the lock file.
 fn state_files(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();

@@ -38,7 +38,7 @@ pub(crate) struct RestoreArgs {
     #[arg(long, env = "HOLDFAST_NODE_ID", value_name = "N", value_parser = clap::value_parser!(u64).range(NODE_IDS))]
     node_id: Option<u64>,
     /// The initial members of the new cluster, the same on each of them: 1=HOST:PEERPORT,2=HOST:PEERPORT,… [default: from
-    /// --config, or a single-node cluster]
+    /// --config; required unless the backup's cluster only ever had one node]
     #[arg(long, env = "HOLDFAST_INITIAL_CLUSTER", value_name = "LIST")]
     initial_cluster: Option<String>,
     /// Release all locks that are held in the backup; pass it on all initial members or on none
@@ -57,6 +57,7 @@ pub(crate) fn restore(args: RestoreArgs) -> Result<(), Failure> {
         data_dir: node.data_dir.clone(),
         node_id: node.id,
         members: members.clone(),
+        are_members_listed: args.initial_cluster.is_some() || node.file.initial_cluster.is_some(),
         holds: if args.drop_holds { RestoredHolds::Dropped } else { RestoredHolds::Kept },
     };
     let restored = runtime::single_threaded()?.block_on(restore_directory(options)).map_err(not_restored)?;
@@ -141,7 +142,9 @@ pub(super) fn warn_of_counters(names: &[String]) {
 
 fn not_restored(error: RestoreError) -> Failure {
     match error {
-        RestoreError::NotListed(_) | RestoreError::NotEmpty { .. } => Failure::usage(error.to_string()),
+        RestoreError::NotListed(_) | RestoreError::MembersUnknown { .. } | RestoreError::NotEmpty { .. } => {
+            Failure::usage(error.to_string())
+        }
         _ => Failure::other(error.to_string()),
     }
 }

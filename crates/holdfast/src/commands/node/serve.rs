@@ -50,9 +50,12 @@ fn serve(config: ServeConfig, identity: &Identity) -> Result<(), Failure> {
             manager.report_status(|| node.status_line(), async || node.responds().await).await
         };
         let born = |id| identity.set_cluster_id(id);
-        holdfast_server::serve(config, listeners, stopping, join::join, report_status, born)
-            .await
-            .map_err(|error| Failure::other(error.to_string()))
+        holdfast_server::serve(config, listeners, stopping, join::join, report_status, born).await.map_err(
+            |error| match error.needs_other_options() {
+                true => Failure::usage(error.to_string()),
+                false => Failure::other(error.to_string()),
+            },
+        )
     })
 }
 
@@ -107,6 +110,7 @@ pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Fai
         page_hosts: args.page_hosts,
         page_urls: args.page_urls,
         certs: args.certs,
+        insecure: args.insecure.then_some(true),
         tls: args.tls,
         peer_names: args.peer_names,
         operator_names: args.operator_names,

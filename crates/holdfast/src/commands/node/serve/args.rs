@@ -15,13 +15,13 @@ const MIGRATION: &str = "Redis migration options";
 const RAFT: &str = "Advanced Raft options";
 
 const CLUSTER_EXAMPLE: &str = r"A three-node cluster, with one command on each machine:
-  holdfast serve --node-id 1 --data-dir /var/lib/holdfast \
+  holdfast serve --node-id 1 --data-dir /var/lib/holdfast --certs n1 \
     --listen 10.0.0.1:7101 --peer-listen 10.0.0.1:7201 \
     --initial-cluster 1=10.0.0.1:7201,2=10.0.0.2:7201,3=10.0.0.3:7201
-  holdfast serve --node-id 2 --data-dir /var/lib/holdfast \
+  holdfast serve --node-id 2 --data-dir /var/lib/holdfast --certs n2 \
     --listen 10.0.0.2:7101 --peer-listen 10.0.0.2:7201 \
     --initial-cluster 1=10.0.0.1:7201,2=10.0.0.2:7201,3=10.0.0.3:7201
-  holdfast serve --node-id 3 --data-dir /var/lib/holdfast \
+  holdfast serve --node-id 3 --data-dir /var/lib/holdfast --certs n3 \
     --listen 10.0.0.3:7101 --peer-listen 10.0.0.3:7201 \
     --initial-cluster 1=10.0.0.1:7201,2=10.0.0.2:7201,3=10.0.0.3:7201";
 
@@ -57,7 +57,7 @@ pub(crate) struct ServeArgs {
     /// Only the other nodes should reach it.
     #[arg(long, env = "HOLDFAST_PEER_LISTEN", value_name = "ADDR")]
     pub(crate) peer_listen: Option<String>,
-    /// The initial members, identical on every node: 1=HOST:PEERPORT,2=HOST:PEERPORT,… [default: a single-node cluster]
+    /// The initial members, identical on every node: 1=HOST:PEERPORT,2=HOST:PEERPORT,… [default: a single node, on loopback only]
     ///
     /// All of them must be running to form the cluster. After that, the list only provides fallback addresses.
     #[arg(long, env = "HOLDFAST_INITIAL_CLUSTER", value_name = "LIST")]
@@ -91,6 +91,12 @@ pub(crate) struct ServeArgs {
     /// The members' URLs to which the console fails over [default: their --advertise URLs]
     #[arg(long, env = "HOLDFAST_PAGE_URLS", value_name = "URL,URL,…", help_heading = NETWORK)]
     pub(crate) page_urls: Option<String>,
+    /// Allow the node to create a cluster without certificates, although it listens beyond loopback
+    ///
+    /// Anyone who can reach the cluster then has full access. It has no effect with --certs. Set it through the environment
+    /// variable, because older releases reject the flag and the key.
+    #[arg(long, env = "HOLDFAST_INSECURE", value_parser = FalseyValueParser::new(), help_heading = SECURITY)]
+    pub(crate) insecure: bool,
     /// `only` rejects plaintext connections; `both` accepts them while you migrate to TLS [default: only, with --certs]
     #[arg(long, env = "HOLDFAST_TLS", value_name = "MODE", help_heading = SECURITY)]
     pub(crate) tls: Option<String>,

@@ -1,0 +1,167 @@
+//! A node that listens beyond loopback creates a cluster only if it has a member list, and certificates or `--insecure`.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::process::Stdio;
+
+use holdfast_tests::{Cluster, LoopbackHost, PATIENCE, holdfast};
+use tempfile::TempDir;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
+
+use crate::storage::backups::{back_up, error_of, json_output};
+
+const UNLISTED: &str = "no members are configured";
+const UNPROTECTED: &str = "HOLDFAST_INSECURE=true";
+const SERVES: &str = "serving";
+const LEADS: &str = "leader elected";
+
+/// A directory and a peer address for node 1. In command lines, `PEER` stands for that address.
+struct Machine {
+    directory: TempDir,
+    peer: String,
+}
+
+impl Machine {
+    fn new() -> Self {
+        Self {
+            directory: TempDir::new().unwrap(),
+            peer: LoopbackHost::choose().reserve(1)[0].peer.to_string(),
+        }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(holdfast());
+        command.args(line.replace("PEER", &self.peer).split_whitespace()).current_dir(&self.directory);
+        command.env("HOLDFAST_NODE_ID", "1").env("HOLDFAST_DATA_DIR", "data");
+        command.env("HOLDFAST_LISTEN", "0.0.0.0:0").env("HOLDFAST_PEER_LISTEN", &self.peer);
+        command.kill_on_drop(true);
+        command
+    }
+
+    async fn runs(&self, line: &str) {
+        let output = self.command(line).output().await.unwrap();
+        assert!(output.status.success(), "{line}: {}", error_of(&output));
+    }
+
+    /// Runs a command that must fail with a usage error, and returns the error.
+    async fn refuses(&self, line: &str) -> String {
+        let output = tokio::time::timeout(PATIENCE, self.command(line).output()).await.expect(line).unwrap();
+        assert_eq!(output.status.code(), Some(64), "{line}: {}", error_of(&output));
+        error_of(&output)
+    }
+
+    /// Runs a node until it logs these words, and then kills it.
+    async fn logs(command: &mut Command, words: &str) {
+        let mut node = command.stderr(Stdio::piped()).spawn().unwrap();
+        let (mut lines, mut log) = (BufReader::new(node.stderr.take().unwrap()).lines(), String::new());
+        while !log.contains(words) {
+            let line = tokio::time::timeout(PATIENCE, lines.next_line()).await.expect(&log);
+            log += &line.unwrap().expect(&log);
+        }
+        node.kill().await.unwrap();
+    }
+
+    async fn starts(&self, flags: &str, words: &str) {
+        Self::logs(&mut self.command(&format!("serve {flags}")), words).await;
+    }
+
+    fn with_backup_of(cluster: &Cluster) -> Self {
+        let machine = Self::new();
+        json_output(&back_up(cluster.client(1).url(), &machine.directory.path().join("backup")));
+        machine
+    }
+
+    /// `None` if there is no data directory.
+    fn data_dir_mode(&self) -> Option<u32> {
+        Some(fs::metadata(self.directory.path().join("data")).ok()?.mode() & 0o777)
+    }
+}
+
+#[tokio::test]
+async fn a_refused_node_gives_every_remedy_with_the_single_node_last_and_writes_nothing() {
+    let machine = Machine::new();
+    let error = machine.refuses("serve").await;
+    let remedies = ["--join", "original --initial-cluster", "--certs", UNPROTECTED, "new installation"];
+    assert!(remedies.map(|words| error.find(words).expect(words)).is_sorted(), "{error}");
+    assert!(error.trim_end().ends_with(&format!("--initial-cluster 1={}", machine.peer)), "{error}");
+    for (flags, expected) in [
+        ("--insecure", [true, false]),
+        ("--initial-cluster=1=PEER", [false, true]),
+        ("--listen=127.0.0.1:0 --peer-listen=0.0.0.0:0", [true, true]),
+        ("--listen=127.0.0.1:0 --redis-listen=0.0.0.0:0", [true, true]),
+    ] {
+        let error = machine.refuses(&format!("serve {flags}")).await;
+        assert_eq!([UNLISTED, UNPROTECTED].map(|words| error.contains(words)), expected, "{error}");
+    }
+    assert_eq!(machine.data_dir_mode(), None);
+}
+
+#[tokio::test]
+async fn a_node_creates_a_cluster_on_loopback_or_with_both_remedies_and_then_needs_neither() {
+    for (flags, insecure) in [
+        ("--listen=127.0.0.1:0 --health-listen=0.0.0.0:0", ""),
+        ("--initial-cluster=1=PEER", "1"),
+        ("--initial-cluster=1=PEER --certs=n1", "false"),
+    ] {
+        let machine = Machine::new();
+        machine.runs("certs ca").await;
+        machine.runs("certs node n1").await;
+        Machine::logs(machine.command(&format!("serve {flags}")).env("HOLDFAST_INSECURE", insecure), LEADS)
+            .await;
+        assert_eq!(machine.data_dir_mode(), Some(0o700));
+        machine.starts("", LEADS).await;
+    }
+}
+
+#[tokio::test]
+async fn the_files_of_a_node_that_never_had_a_cluster_do_not_exempt_it() {
+    let absent = LoopbackHost::choose().reserve(1)[0];
+    let list = format!("--initial-cluster=1=PEER,2={}", absent.peer);
+    for flags in [format!("{list} --insecure"), format!("--join=http://{}", absent.client)] {
+        let machine = Machine::new();
+        machine.starts(&flags, SERVES).await;
+        assert!(machine.refuses("serve --insecure").await.contains(UNLISTED));
+        assert!(machine.refuses(&format!("serve {list}")).await.contains(UNPROTECTED));
+    }
+}
+
+#[tokio::test]
+async fn a_restored_directory_is_refused_without_protection_until_its_cluster_has_had_a_leader() {
+    let cluster = Cluster::start(1).await;
+    let machine = Machine::with_backup_of(&cluster);
+    machine.runs("restore backup").await;
+    for flags in ["", "--initial-cluster=1=PEER", &format!("--join={}", cluster.client(1).url())] {
+        assert!(machine.refuses(&format!("serve {flags}")).await.contains(UNPROTECTED));
+    }
+    let address = LoopbackHost::choose().reserve(1)[0].client;
+    let line = format!("serve --insecure --listen={address} --redis-listen=0.0.0.0:0");
+    let mut node = machine.command(&line).stderr(Stdio::null()).spawn().unwrap();
+    machine.runs(&format!("acquire db --wait=1m --timeout=1m --endpoints={address}")).await;
+    node.kill().await.unwrap();
+    machine.starts("", LEADS).await;
+}
+
+#[tokio::test]
+async fn a_restored_member_that_waits_for_the_others_is_still_refused_but_a_recovered_one_starts() {
+    let cluster = Cluster::start(1).await;
+    let machine = Machine::with_backup_of(&cluster);
+    let absent = LoopbackHost::choose().reserve(1)[0].peer;
+    machine.runs(&format!("restore backup --initial-cluster=1=PEER,2={absent}")).await;
+    machine.starts("--insecure", "does not respond").await;
+    assert!(machine.refuses("serve").await.contains(UNPROTECTED));
+    machine.runs("recover --yes").await;
+    machine.starts("", LEADS).await;
+}
+
+#[tokio::test]
+async fn the_backup_of_several_nodes_is_restored_only_with_a_member_list() {
+    let cluster = Cluster::start(3).await;
+    let machine = Machine::with_backup_of(&cluster);
+    let error = machine.refuses("restore backup").await;
+    let remedies = ["--initial-cluster", "--join", "--initial-cluster 1="];
+    assert!(remedies.map(|words| error.find(words).expect(words)).is_sorted(), "{error}");
+    assert_eq!(machine.data_dir_mode(), None);
+    machine.runs("restore backup --initial-cluster=1=PEER").await;
+    assert_eq!(machine.data_dir_mode(), Some(0o700));
+}
