@@ -79,7 +79,7 @@ def test_endpoints_come_from_the_environment(monkeypatch):
     assert repr(holdfast.Client()) == "<holdfast.Client of http://localhost:1,http://[::1]:2>"
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_a_key_file_is_read_as_editors_save_it_and_again_when_it_changes(tmp_path, encoding):
     file = tmp_path / "key"
     file.write_text("hfk_1\r\n\r\n", encoding)
@@ -88,6 +88,12 @@ def test_a_key_file_is_read_as_editors_save_it_and_again_when_it_changes(tmp_pat
     assert key() == "hfk_1"
     file.write_text("hfk_22", encoding)
     assert key() == "hfk_22"
+
+
+def test_a_key_file_in_utf_16_is_rejected_with_its_remedy(tmp_path):
+    (tmp_path / "key").write_text("hfk_secret", "utf-16")
+    with pytest.raises(ValueError, match="key is not UTF-8; save it as UTF-8"):
+        holdfast.Client(api_key_file=tmp_path / "key")
 
 
 @pytest.mark.parametrize("kind", [holdfast.Client, holdfast.AsyncClient, holdfast.Session, holdfast.AsyncSession])

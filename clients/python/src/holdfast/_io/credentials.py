@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -53,12 +52,13 @@ def key_from_file(file: Path) -> Reloading[str]:
 
 def _read_key(file: Path) -> str:
     try:
-        data = file.read_bytes()
+        text = file.read_text(encoding="utf-8")
     except OSError as error:
         shown = "the value is a key, not a path" if _KEY_OR_TOKEN.fullmatch(file.name.strip()) else str(error)
         raise ValueError(f"cannot read the API key file: {shown}") from None
-    encoding = "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8"
-    return checked_key(data.decode(encoding, "replace"), str(file))
+    except UnicodeDecodeError:
+        raise ValueError(f"the API key file {file} is not UTF-8; save it as UTF-8") from None
+    return checked_key(text, str(file))
 
 
 def checked_key(text: str, source: str) -> str:

@@ -1,4 +1,8 @@
-"""Parses PEM files regardless of how they were concatenated or saved."""
+"""Parses PEM files regardless of how they were concatenated or saved.
+
+OpenSSL silently skips a block after a byte order mark, a missing newline or appended UTF-16, which could hide a
+revocation list. This parser finds every block, or fails.
+"""
 
 from __future__ import annotations
 

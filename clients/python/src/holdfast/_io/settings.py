@@ -128,6 +128,5 @@ def _proxy_note(env: Mapping[str, str], endpoints: list[Endpoint]) -> str:
 
 def enclosing_holds(env: Mapping[str, str]) -> tuple[Fenced, ...]:
     """The holds that `holdfast lock` has passed to its command."""
-    lines = [*env.get("HOLDFAST_HOLDS", "").split("\n"), f"{env.get('HOLDFAST_FENCE')} {env.get('HOLDFAST_LOCK', '')}"]
-    pairs = (line.partition(" ") for line in dict.fromkeys(lines))
+    pairs = (line.partition(" ") for line in env.get("HOLDFAST_HOLDS", "").split("\n"))
     return tuple(Fenced(name=name, fence=int(fence)) for fence, _, name in pairs if fence.isdecimal())
