@@ -79,6 +79,28 @@ def test_endpoints_come_from_the_environment(monkeypatch):
     assert repr(holdfast.Client()) == "<holdfast.Client of http://localhost:1,http://[::1]:2>"
 
 
+@pytest.mark.parametrize(
+    ("endpoint", "url"),
+    [
+        ("n1:7101", "https://n1:7101"),
+        ("10.0.0.1:7101", "https://10.0.0.1:7101"),
+        ("127.0.0.1.example:7101", "https://127.0.0.1.example:7101"),
+        ("localhost@n1:7101", "https://n1:7101"),
+        ("http://n1:7101", "http://n1:7101"),
+        ("LocalHost:7101", "http://LocalHost:7101"),
+        ("127.8.0.1:7101", "http://127.8.0.1:7101"),
+        ("[::1]:7101", "http://[::1]:7101"),
+    ],
+)
+def test_a_key_leaves_the_machine_unencrypted_only_on_request(endpoint, url, tmp_path, monkeypatch):
+    (tmp_path / "key").write_text("hfk_1")
+    clients = [holdfast.Client(endpoint, api_key="hfk_1"), holdfast.Client(endpoint, api_key_file=tmp_path / "key")]
+    pickled_without_key = pickle.dumps(holdfast.Client(endpoint))
+    monkeypatch.setenv("HOLDFAST_API_KEY", "hfk_1")
+    clients += [holdfast.Client(endpoint), pickle.loads(pickled_without_key)]
+    assert set(map(repr, clients)) == {f"<holdfast.Client of {url}>"}
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_a_key_file_is_read_as_editors_save_it_and_again_when_it_changes(tmp_path, encoding):
     file = tmp_path / "key"

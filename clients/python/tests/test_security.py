@@ -65,7 +65,7 @@ def test_a_tls_mistake_is_explained_without_waiting_for_the_timeout(node, endpoi
         (f"https://{node}", None, "not trusted"),
         (node, "olga", "revoked"),
         (f"http://{node}", None, "tls_required"),
-        (endpoints.replace("http:", "https:"), "billing", "does not use TLS"),
+        (endpoints.replace("http:", "https:"), "billing", "does not use TLS.*http://"),
     ]:
         with pytest.raises(holdfast.HoldfastError, match=message):
             holdfast.Client(endpoint, certs=certs, timeout=HOUR).try_lock("db")

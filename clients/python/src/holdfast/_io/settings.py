@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import os
 import re
 from collections.abc import Callable, Iterable, Mapping
@@ -26,19 +27,22 @@ _UNENCODED_CREDENTIALS = (
 class Endpoint:
     """The base URL of a node, or of a proxy in front of nodes. A user and a password in it are dropped."""
 
-    def __init__(self, text: str, default_scheme: str) -> None:
+    def __init__(self, text: str, *, has_certs: bool, has_key: bool) -> None:
         text = re.sub(r"^(\w+://)?[^/?#]*@", r"\1", text)
         if "@" in text:
             raise ValueError(_UNENCODED_CREDENTIALS)
         try:
             if re.match(r"(\w+://)?\d+=", text):
                 raise ValueError("ID=HOST:PORT is a peer address, and clients need the client port")
-            parts = urlsplit(text if "://" in text else f"{default_scheme}://{text}")
-            if parts.scheme not in ("http", "https"):
+            parts = urlsplit(text if "://" in text else f"//{text}")
+            scheme = parts.scheme
+            if "://" not in text:
+                scheme = "https" if has_certs or (has_key and not _is_loopback(parts.hostname)) else "http"
+            if scheme not in ("http", "https"):
                 raise ValueError("its scheme is not http or https")
             if not parts.hostname or parts.query or parts.fragment or not re.fullmatch("[!-~]+", text):
                 raise ValueError("it must have a host, contain only ASCII, and have no query")
-            self.is_tls = parts.scheme == "https"
+            self.is_tls = scheme == "https"
             self.port = parts.port or (443 if self.is_tls else 80)
             self.host = parts.hostname.encode("idna").decode()
         except ValueError as error:
@@ -47,7 +51,16 @@ class Endpoint:
             ) from None
         self.authority = parts.netloc
         self.base_path = parts.path.rstrip("/")
-        self.url = f"{parts.scheme}://{self.authority}{self.base_path}"
+        self.url = f"{scheme}://{self.authority}{self.base_path}"
+        self.for_other_process = self.url if self.is_tls else text
+        """The other process may have a key although this one has none, so a default of `http` is not passed on."""
+
+
+def _is_loopback(host: str | None) -> bool:
+    try:
+        return host == "localhost" or ipaddress.ip_address(host or "").is_loopback
+    except ValueError:
+        return False
 
 
 class Settings:
@@ -71,18 +84,19 @@ class Settings:
         texts = (endpoints if isinstance(endpoints, str) else ",".join(endpoints)).replace(",", " ").split()
         if not texts:
             raise ValueError("endpoints must include at least one node, such as http://127.0.0.1:7101")
+        if api_key or api_key_file:
+            self.api_key = _api_key(api_key_file, api_key, "api_key")
+        else:
+            self.api_key = _api_key(env.get("HOLDFAST_API_KEY_FILE"), env.get("HOLDFAST_API_KEY"), "HOLDFAST_API_KEY")
+        has_key = bool(self.api_key())
         try:
-            self.endpoints = [Endpoint(text, "https" if certs else "http") for text in texts]
+            self.endpoints = [Endpoint(text, has_certs=bool(certs), has_key=has_key) for text in texts]
         except ValueError as error:
             # A comma in a password has split it, and the message would show the first part.
             raise (ValueError(_UNENCODED_CREDENTIALS) if "@" in "".join(texts) else error) from None
         self.certs = Path(certs).expanduser().absolute() if certs else None
         if self.certs:
             Tls(self.certs)
-        if api_key or api_key_file:
-            self.api_key = _api_key(api_key_file, api_key, "api_key")
-        else:
-            self.api_key = _api_key(env.get("HOLDFAST_API_KEY_FILE"), env.get("HOLDFAST_API_KEY"), "HOLDFAST_API_KEY")
         self.owner = owner
         self.process_label = env.get("HOLDFAST_OWNER")
         self.config = Config(
@@ -93,7 +107,7 @@ class Settings:
             unreachable_note=_proxy_note(env, self.endpoints),
         )
         self._arguments = {
-            "endpoints": self.config.endpoints,
+            "endpoints": [it.for_other_process for it in self.endpoints],
             "certs": self.certs,
             "api_key": api_key,
             "api_key_file": Path(api_key_file).expanduser().absolute() if api_key_file else None,

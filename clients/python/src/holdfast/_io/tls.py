@@ -77,7 +77,7 @@ class Tls:
         if isinstance(error, ssl.SSLCertVerificationError):
             return self._explain_node(error, host)
         if reason == "WRONG_VERSION_NUMBER":
-            return "the endpoint does not use TLS; use http://"
+            return "the endpoint does not use TLS; to connect without encryption, begin its address with http://"
         problem = next((text for part, text in _OWN_PROBLEMS.items() if "ALERT" in reason and part in reason), None)
         if not problem:
             return None
