@@ -136,8 +136,8 @@ async def test_a_body_that_blocks_the_loop_beyond_the_lease_keeps_its_lock(locks
         held.check()
 
 
-def test_the_lease_runs_out_when_the_loop_closes_before_the_release(locks, name):
-    held = asyncio.run(locks.aio.lock(name, ttl=SHORT).acquire())
+def test_the_lease_runs_out_when_the_loop_closes_inside_a_block(locks, name):
+    held = asyncio.run(locks.aio.lock(name, ttl=SHORT).__aenter__())
     assert ending(locks, name) == "expired"
     assert held.loss_reason == "dropped"
 

@@ -263,14 +263,6 @@ def test_ctrl_c_between_the_grant_and_the_body_releases(locks, name, monkeypatch
     assert ending(locks, name) == "released"
 
 
-def test_a_collected_guard_warns_and_its_lease_runs_out(locks, name):
-    with pytest.warns(ResourceWarning, match="without a release"):
-        lost = locks.lock(name, ttl=SHORT).acquire().lost
-        gc.collect()
-    assert lost.wait(PATIENCE)
-    assert ending(locks, name) == "expired"
-
-
 def test_closing_a_client_ends_its_holds_and_waits(endpoints, real_locks, name, threads):
     locks = real_locks
     with locks.lock(f"{name}/busy"), holdfast.Client(endpoints) as client:

@@ -109,7 +109,8 @@ class AsyncLock(LockRequest[G]):
         `blocking_timeout`. Otherwise it raises `LockBusy`, even with `timeout`, as code written for kazoo expects.
         """
         try:
-            return await self._acquire(self._with_wait(blocking, timeout, blocking_timeout), is_block=False)
+            target = self._with_wait(blocking, timeout, blocking_timeout)
+            return self._hand_out(await self._acquire(target, is_block=False))
         except LockBusy:
             if blocking is False or blocking_timeout is not None:
                 return False
@@ -143,6 +144,10 @@ class AsyncLock(LockRequest[G]):
             raise TypeError("a lock of `locks.aio` needs `async with`; use `locks.lock(...)` in synchronous code")
 
         __exit__ = __enter__
+
+    async def _acquire_for_block(self) -> G:
+        """For a caller that enters the guard next. If it is interrupted before that, the lease expires."""
+        return await self._acquire(self._target, is_block=False)
 
     async def _acquire(self, target: Target, *, is_block: bool) -> G:
         loop = running_loop()

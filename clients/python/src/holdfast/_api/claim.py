@@ -7,7 +7,6 @@ import asyncio
 import itertools
 import os
 import threading
-import warnings
 import weakref
 from collections.abc import Callable
 from functools import partial
@@ -15,8 +14,8 @@ from functools import partial
 from .._core.hold import Hold
 from .._core.target import Target
 from .._io.engine import Engine
-from .._io.log import log
 from .._io.runtime import Runtime
+from . import unguarded
 from .place import Place
 from .waiting import Body, call_in_loop
 
@@ -41,6 +40,7 @@ class Claim:
         """The guard that the caller got, while the caller keeps it."""
         self.body: Body | None = None
         self.number = next(_numbers)
+        self.is_reentry = bool(kept.open_claims)
         kept.open_claims.append(self.number)
 
     @property
@@ -74,7 +74,7 @@ class Claim:
 
 
 class KeptHold:
-    """A hold that is renewed for as long as this object lives."""
+    """A hold that is renewed for at least as long as this object lives."""
 
     def __init__(self, runtime: Runtime, target: Target, session: KeptHold | None) -> None:
         self.runtime = runtime
@@ -89,7 +89,7 @@ class KeptHold:
         self.listeners = LossListeners()
         self.hold.on_loss = partial(_on_loss, self.engine, weakref.ref(self.hold), self.listeners)
         self.engine.holders.track(self.hold)
-        self.finalizer = weakref.finalize(self, _on_collected, self.engine, self.hold)
+        self.finalizer = weakref.finalize(self, unguarded.on_collected, runtime, self.engine, self.hold)
         self.finalizer.atexit = False
 
 
@@ -122,18 +122,3 @@ def _on_loss(engine: Engine, reference: weakref.ref[Hold], listeners: LossListen
             engine.log.warning(str(hold.error(reason)))
     finally:
         listeners.notify(cancels=not (hold and hold.is_releasing))
-
-
-def _on_collected(engine: Engine, hold: Hold) -> None:
-    """The work may continue without its guard, so the lock is not released."""
-    if engine.is_inherited or hold.session or hold.is_releasing or hold.lease.ending(engine.now()):
-        return
-    engine.post(lambda: hold.lease.end("dropped"))
-    if not hold.is_granted:
-        return
-    message = (
-        f"the guard of {hold.target.label} was garbage-collected without a release, so its lease will expire. "
-        "Use `with`, or keep a reference to the lock object or its guard"
-    )
-    log.warning("%s", message)  # Python hides a ResourceWarning by default.
-    warnings.warn(message, ResourceWarning, stacklevel=1)

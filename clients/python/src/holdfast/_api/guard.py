@@ -86,6 +86,8 @@ class Guard:
         self.check()
         claim = self._claim
         claim.is_block, claim.place = True, Place.of_acquire()
+        if not claim.is_reentry:
+            self._hold.outlives_guard = False
         self._engine.holders.begin_block(self._hold, current_caller())
         nesting.remember(claim)
         abandoned.watch(claim)

@@ -153,7 +153,7 @@ class _Job:
     def _wrap_sync(self, function: Callable[..., Any]) -> Callable[..., Any]:
         def job(*args: object, **kwargs: object) -> object:
             try:
-                held = Lock(self._source, Held, self._target(*args, **kwargs), self._options).acquire()
+                held = Lock(self._source, Held, self._target(*args, **kwargs), self._options)._acquire_for_block()
             except self._skip_on as refusal:
                 log.info("skipped a run: %s", refusal)
                 return None
@@ -166,7 +166,7 @@ class _Job:
         async def job(*args: object, **kwargs: object) -> object:
             lock = AsyncLock(self._source, AsyncHeld, self._target(*args, **kwargs), self._options)
             try:
-                held = await lock.acquire()
+                held = await lock._acquire_for_block()
             except self._skip_on as refusal:
                 log.info("skipped a run: %s", refusal)
                 return None

@@ -12,7 +12,7 @@ from .._core.target import Target
 from .._core.values import Duration, seconds
 from .._io.runtime import Source
 from ..models import Holder
-from . import abandoned, completion, nesting
+from . import abandoned, completion, nesting, unguarded
 from .claim import Claim, KeptHold
 from .guard import Guard, SessionGuard
 from .open_claims import OpenClaims
@@ -94,6 +94,8 @@ class LockRequest(Generic[G]):
         owned = target
         if "owner" not in target.fields:
             owned = target.with_owner(session.owner) if session else with_default_owner(runtime, target, place)
+        if endless := unguarded.holds_of(target):
+            owned = replace(owned, unguarded=endless)
         kept = KeptHold(runtime, owned, session._claim.kept if session else None)
         # A task may begin to wait before the task that holds the lock begins to await it.
         may_be_nested = target.wait and nesting.has_rival_in_context(runtime, target)
@@ -106,6 +108,12 @@ class LockRequest(Generic[G]):
         self._claims.add(guard._claim)
         nesting.remember(guard._claim)
         abandoned.watch(guard._claim)
+        return guard
+
+    def _hand_out(self, guard: G) -> G:
+        """The last step of `acquire()`, so that the lease still expires if an interrupt comes before it."""
+        if not guard._claim.is_reentry:
+            guard._hold.outlives_guard = True
         return guard
 
     def _give_up(self, guard: G) -> bool:

@@ -74,7 +74,7 @@ class Lock(LockRequest[G]):
         `blocking_timeout`. Otherwise it raises `LockBusy`, even with `timeout`, as code written for kazoo expects.
         """
         try:
-            return self._acquire(self._with_wait(blocking, timeout, blocking_timeout), is_block=False)
+            return self._hand_out(self._acquire(self._with_wait(blocking, timeout, blocking_timeout), is_block=False))
         except LockBusy:
             if blocking is False or blocking_timeout is not None:
                 return False
@@ -108,6 +108,10 @@ class Lock(LockRequest[G]):
             raise TypeError("this lock would block the event loop; use `async with locks.aio.lock(...)`")
 
         __aexit__ = __aenter__
+
+    def _acquire_for_block(self) -> G:
+        """For a caller that enters the guard next. If it is interrupted before that, the lease expires."""
+        return self._acquire(self._target, is_block=False)
 
     def _acquire(self, target: Target, *, is_block: bool) -> G:
         guard, check = self._begin(target, is_block=is_block)

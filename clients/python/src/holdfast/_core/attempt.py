@@ -54,6 +54,7 @@ class Attempt:
         core = self._core
         if self._target.is_take_over:
             return (yield from self._take_over())
+        yield from self._refuse_unguarded_lock()
         self._wait_end = core.now + self._target.wait
         self._limit = max(self._wait_end + (_GRACE if self._target.wait else 0), core.now + core.config.timeout)
         asking, checking = core.spawn(self._within_limits()), core.spawn(self._refuse_wait_for_itself())
@@ -224,6 +225,16 @@ class Attempt:
             due = f"next run in {math.ceil(refusal.next_in)} s" if refusal.next_in else "the next run is already due"
             return AlreadyDone(f"{target.name!r} was already done by {refusal.owner!r}; {due}", refusal.problem)
         return type(refusal)(f"{target.label}: {refusal}", refusal.problem)
+
+    def _refuse_unguarded_lock(self) -> Operation[None]:
+        """Asks the cluster, because the hold may belong to another cluster, or may have been released by its token."""
+        for hold in self._target.unguarded:
+            if (yield from queries.check_fence(self._core, hold.name, hold.fence)):
+                raise RuntimeError(
+                    f"this process still holds lock {hold.name!r} (fence {hold.fence}), because the guard of an "
+                    "earlier acquire was garbage-collected without a release. The lock stays held until that client "
+                    "closes. Use the guard in `with`, or set max_hold"
+                )
 
     def _refuse_wait_for_itself(self) -> Operation[None]:
         """An enclosing `holdfast lock` renews its hold until this process ends, so a wait for it would never end."""

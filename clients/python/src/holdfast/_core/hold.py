@@ -42,6 +42,8 @@ class Hold:
         self.is_releasing = False
         self.is_done = False
         self.has_block = False
+        self.outlives_guard = False
+        """Whether the application has acquired it without a block, so that only a release says when the work ends."""
         self.failure = ""
         """Describes the error that has stopped the watch of the deadline, if any."""
         self.work_ended = Signal()
@@ -274,7 +276,7 @@ class Hold:
             yield Wait(until=due)
             if self.is_releasing:
                 return
-            if self.is_orphaned():
+            if self.is_orphaned() and not self.outlives_guard:
                 lease.end("dropped")
             if lease.ending(core.now):
                 break

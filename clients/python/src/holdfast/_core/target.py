@@ -37,6 +37,8 @@ class Target:
     """The service has a hold under `token` already, and a renewal takes the place of the acquire."""
     owner_after_deadlock: Callable[[], str | None] | None = field(default=None, repr=False)
     """Returns another owner to retry with, if the deadlock was caused only by the choice of the owner."""
+    unguarded: tuple[Fenced, ...] = ()
+    """Holds of these locks that this process keeps renewing although their guards are gone."""
 
     @classmethod
     def of(cls, kind: Kind, names: Iterable[str] | Mapping[str, Share], options: Mapping[str, Any]) -> Target:

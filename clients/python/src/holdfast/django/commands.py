@@ -52,7 +52,7 @@ class LockedCommandMixin(BaseCommand):
             name, ttl=self.lock_ttl, wait=self.lock_wait, once=self.lock_every, strict=self.lock_strict
         )
         try:
-            self.held = lock.acquire()
+            self.held = lock._acquire_for_block()
         except AlreadyDone as done:
             if options.get("verbosity", 1):
                 self.stdout.write(f"Skipped: {done}")

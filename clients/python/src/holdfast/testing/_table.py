@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 
 from .._core.wire import Json
 
-# A cluster's fences do not fit into 32 bits either.
-_FIRST_FENCE = 1 << 48
+# Like those of real clusters, the fences do not fit into 32 bits, and differ from one table to another.
+_fences = itertools.count(1 << 48)
 # How long a dismissed waiter's token gets the same response again.
 _DISMISSAL_SECONDS = 75
 
@@ -101,7 +101,6 @@ class Table:
         self.events: list[Json] = []
         self.history: list[Json] = []
         self._clock = clock
-        self._fences = itertools.count(_FIRST_FENCE)
         self._delay_ends: dict[str, float] = {}
         self._runs: dict[str, Run] = {}
         self.dismissals: dict[tuple[str, str], Run] = {}
@@ -191,7 +190,7 @@ class Table:
     def grant(self, attempt: Attempt) -> None:
         taken = {slot for it in self.holders(attempt.name) for slot in it.slots}
         attempt.slots = list(itertools.islice((it for it in itertools.count() if it not in taken), attempt.permits))
-        attempt.fence, attempt.since, attempt.schedule_since = next(self._fences), self.now, self.schedule_time
+        attempt.fence, attempt.since, attempt.schedule_since = next(_fences), self.now, self.schedule_time
         attempt.metadata = attempt.request.get("value", attempt.request.get("metadata", {}))
         attempt.min_hold_end = self.now + attempt.request.get("min_hold_ms", 0) / 1000
         self.renew(attempt)
