@@ -1,6 +1,8 @@
-"""`LeaderScheduler` around Celery's own scheduler."""
+"""`LeaderScheduler` around Celery's own scheduler, and around RedBeat."""
 
 import logging
+import os
+import shutil
 from datetime import timedelta
 
 import pytest
@@ -8,7 +10,7 @@ from celery import Celery
 from celery.beat import PersistentScheduler
 
 from holdfast.celery import LeaderScheduler
-from support import HOUR
+from support import HOUR, Process, eventually, free_address
 
 
 @pytest.mark.parametrize("step", ["is_due", "producer", "reserve"])
@@ -59,3 +61,18 @@ def test_a_standby_logs_each_leader_once(fake_locks, monkeypatch, caplog):
         beat.tick()
         fake_locks.make_free("celery-beat/shop")
     assert caplog.messages == [f"beat is on standby: {it!r} leads 'celery-beat/shop'" for it in ("alice", "bob")]
+
+
+def test_redbeat_sends_tasks_without_a_setting_for_its_own_lock(fake_locks, tmp_path):
+    if not (server := shutil.which("redis-server", path=f"/opt/holdfast-redis/bin:{os.environ['PATH']}")):
+        pytest.skip("Redis is not installed")
+    host, port = free_address().split(":")
+    app = Celery(broker="memory://", set_as_current=False)
+    app.conf.update(holdfast_beat_scheduler="redbeat.RedBeatScheduler", redbeat_redis_url=f"redis://{host}:{port}")
+    app.conf.beat_schedule = {"often": {"task": "report", "schedule": 0.01, "options": {"queue": "redbeat"}}}
+    with Process(server, "--bind", host, "--port", port, "--dir", tmp_path) as redis, app.connection() as broker:
+        while "Ready to accept connections" not in redis.line():
+            pass
+        beat, messages = LeaderScheduler(app), broker.SimpleQueue("redbeat")
+        eventually(lambda: (beat.tick(), messages.qsize())[1])
+        beat.close()

@@ -92,6 +92,8 @@ class LeaderScheduler(Scheduler):
         # Opened only now, so that it reads what the previous leader has saved.
         inner = self._inner_class(app=self.app, lazy=False, **self._arguments)
         self._cleanup.callback(inner.close)
+        # RedBeat takes its own lock only in its startup hook, so its ticks would fail to extend the lock.
+        inner.lock_key = None
         inner.sync_every_tasks = inner.sync_every_tasks or 1
         _send_only_while_leading(inner, lead)
         self._term = lead, inner
