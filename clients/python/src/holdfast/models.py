@@ -98,7 +98,7 @@ class AttemptStatus:
 
 @dataclass(frozen=True, kw_only=True)
 class PastHold:
-    """A hold that has ended."""
+    """A hold that has ended. For a `once` hold, `done` says whether it completed its run."""
 
     fence: int
     owner: str
@@ -110,6 +110,7 @@ class PastHold:
     by: str | None = None
     reason: str | None = None
     at: str | None = None
+    done: bool | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -193,6 +194,7 @@ class Event:
     metadata: Any = None
     by: str | None = None
     reason: str | None = None
+    done: bool | None = None
 
 
 def parse(model: type[_T], value: object) -> _T:

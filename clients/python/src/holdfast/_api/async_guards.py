@@ -157,7 +157,7 @@ class AsyncLock(LockRequest[G]):
             if not hold.is_granted:
                 hold.is_orphaned = loop.is_closed
                 guard._claim.kept.listeners.loop_events[loop] = asyncio.Event()
-                if self._on_wait and target.wait and (holder := await run(engine, hold.find_blocker())):
+                if self._on_wait and target.may_wait and (holder := await run(engine, hold.find_blocker())):
                     self._on_wait(holder)
                 await run(engine, hold.acquire(), check=check)
             self._keep(guard)

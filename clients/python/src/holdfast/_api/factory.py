@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, TypeVar
 
+from .._core.target import AUTO
 from .._core.values import Duration
 from ..models import Holder
 from .guard import SessionGuard
@@ -20,7 +21,7 @@ class LockFactory(Generic[LockType]):
         name: str,
         *,
         ttl: Duration | None = None,
-        wait: Duration | None = 0,
+        wait: Duration | None = AUTO,
         reentrant: bool = False,
         on_wait: Callable[[Holder], object] | None = None,
         owner: str | None = None,
@@ -43,7 +44,8 @@ class LockFactory(Generic[LockType]):
         Args:
             name: 1 to 512 bytes.
             ttl: How long the lease outlives a crashed holder: 0.1 s to 24 h, by default 30 s.
-            wait: How long to wait in the queue. 0 tries once, None waits without a limit.
+            wait: How long to wait in the queue. 0 tries once, None waits without a limit. The default is like 0,
+                except that a call with `once` waits out the holder's lease, in case the holder has crashed.
             reentrant: Reuse the hold of an enclosing block. The last block to exit releases the lock.
             on_wait: Called with the holder, in the caller's thread or task, after half a second of waiting.
             owner: The label that others see, by default HOST:PID and a number.

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any, ParamSpec, Protocol, TypeVar, overload
 
-from .._core.target import Target, interval
+from .._core.target import AUTO, Target, interval
 from .._core.values import Duration
 from .._io.log import log
 from .._io.runtime import Source
@@ -60,7 +60,7 @@ class Decorators:
         *,
         strict: bool = False,
         ttl: Duration | None = None,
-        wait: Duration | None = 0,
+        wait: Duration | None = AUTO,
         on_wait: Callable[[Holder], object] | None = None,
         owner: str | None = None,
         metadata: dict[str, Any] | None = None,
@@ -73,7 +73,10 @@ class Decorators:
         session: SessionGuard | None = None,
         token: str | None = None,
     ) -> SkippingDecorator:
-        """Decorates a job to run successfully once per interval across all machines. Skipped calls return None."""
+        """Decorates a job to run successfully once per interval across all machines. Skipped calls return None.
+
+        By default, a call waits out the lease of a running job, in case it has crashed. `wait=0` skips immediately.
+        """
         options = {**options_in(locals()), "once": interval("every", every)}
         return _Job(self._source, name, options, (LockBusy, AlreadyDone))
 
@@ -83,7 +86,7 @@ class Decorators:
         name: JobName,
         *,
         ttl: Duration | None = None,
-        wait: Duration | None = 0,
+        wait: Duration | None = AUTO,
         reentrant: bool = False,
         on_wait: Callable[[Holder], object] | None = None,
         owner: str | None = None,
@@ -108,7 +111,7 @@ class Decorators:
         name: JobName,
         *,
         ttl: Duration | None = None,
-        wait: Duration | None = 0,
+        wait: Duration | None = AUTO,
         reentrant: bool = False,
         on_wait: Callable[[Holder], object] | None = None,
         owner: str | None = None,

@@ -16,7 +16,7 @@ from functools import partial
 
 from .._core.target import Target
 from .._io import threads
-from .._io.runtime import Runtime, live_engines
+from .._io.runtime import Runtime, live_holds
 from .nesting import in_context
 from .place import Place
 
@@ -50,10 +50,8 @@ def with_default_owner(runtime: Runtime, target: Target, place: Place) -> Target
 
 def _switch_if_shared(label: str) -> str | None:
     """A deadlock involves a hold of the caller's owner. If this process has none, another one uses the label."""
-    for engine in live_engines():
-        for hold in () if engine.is_inherited else engine.holders.holds():
-            if hold.is_granted and hold.owner == label and not hold.lease.ending(engine.now()):
-                return None
+    if any(hold.owner == label for hold in live_holds()):
+        return None
     _shared_labels.add(label)
     return _numbered(label, "thread")
 

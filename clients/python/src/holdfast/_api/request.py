@@ -10,7 +10,7 @@ from typing import Any, Generic, TypeVar
 
 from .._core.target import Target
 from .._core.values import Duration, seconds
-from .._io.runtime import Source
+from .._io.runtime import Source, live_holds
 from ..models import Holder
 from . import abandoned, completion, nesting, unguarded
 from .claim import Claim, KeptHold
@@ -67,9 +67,11 @@ class LockRequest(Generic[G]):
             wait = 0.0
         elif limit is not None:
             wait = math.inf if limit == -1 else seconds("timeout", limit)
+        elif blocking:
+            wait = self._target.wait or math.inf
         else:
-            wait = (self._target.wait or math.inf) if blocking else self._target.wait
-        return replace(self._target, wait=wait)
+            return self._target
+        return replace(self._target, wait=wait, outwaits_crash=False)
 
     def _begin(self, target: Target, *, is_block: bool) -> tuple[G, Callable[[], None] | None]:
         """Returns the guard of a new attempt or of a reentry, and what to check while the attempt waits."""
@@ -96,6 +98,8 @@ class LockRequest(Generic[G]):
             owned = target.with_owner(session.owner) if session else with_default_owner(runtime, target, place)
         if endless := unguarded.holds_of(target):
             owned = replace(owned, unguarded=endless)
+        if owned.outwaits_crash:
+            owned = replace(owned, outwaits_crash=not runtime.is_fake, is_held_here=_is_held_here)
         kept = KeptHold(runtime, owned, session._claim.kept if session else None)
         # A task may begin to wait before the task that holds the lock begins to await it.
         may_be_nested = target.wait and nesting.has_rival_in_context(runtime, target)
@@ -124,3 +128,7 @@ class LockRequest(Generic[G]):
             guard._claim.kept.finalizer.detach()
             guard._engine.post(guard._hold.work_ended.fire)
         return is_last
+
+
+def _is_held_here(fence: int) -> bool:
+    return any(fence in it.grant.fences.values() and not it.is_releasing for it in live_holds())

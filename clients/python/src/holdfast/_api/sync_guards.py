@@ -118,7 +118,7 @@ class Lock(LockRequest[G]):
         engine, hold = guard._engine, guard._hold
         try:
             if not hold.is_granted:
-                if self._on_wait and target.wait and (holder := engine.run(hold.find_blocker())):
+                if self._on_wait and target.may_wait and (holder := engine.run(hold.find_blocker())):
                     self._on_wait(holder)
                 engine.run(hold.acquire(), check=check)
             return self._keep(guard)

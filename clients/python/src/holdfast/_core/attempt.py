@@ -3,6 +3,9 @@
 Waiting uses long polling. The request is sent again with the same token before a load balancer would time it out, or
 when its node is no longer ready. The previous request stays open briefly, because closing it would give up the waiter's
 place in the queue. Only the response to the newest request is used.
+
+A scheduler's retry of a crashed job finds the lock held by the dead process. A call with an interval and the default
+wait therefore waits once, for as long as that process could still block the lock.
 """
 
 from __future__ import annotations
@@ -28,6 +31,10 @@ _GRACE = 1.0
 _POLL_PAUSE = 0.25
 # Keeps all polls of a client below 200 a second.
 _POLL_PAUSE_PER_WAITER = 0.005
+# How long the wait for a crashed holder outlasts its lease and lock-delay, and the longest such wait.
+_CRASH_WAIT_MARGIN = 2.0
+_CRASH_WAIT_MAX = 60.0
+_REFUSED_WAITS = ("deadlock", "queue_full", "quota_full", "session_full")
 
 Granted = tuple[float, Grant]
 
@@ -49,12 +56,44 @@ class Attempt:
     def owner(self) -> str:
         return str(self._target.fields["owner"])
 
+    @property
+    def wait(self) -> float:
+        return self._target.wait
+
     def run(self) -> Operation[Granted]:
         """Returns the send time of the successful request, and the grant."""
-        core = self._core
         if self._target.is_take_over:
             return (yield from self._take_over())
+        self._began = self._core.now
         yield from self._refuse_unguarded_lock()
+        try:
+            return (yield from self._acquire())
+        except LockBusy as busy:
+            if not (wait := self._crash_wait(busy)):
+                raise
+            self._target = replace(self._target, wait=wait)
+            try:
+                return (yield from self._acquire())
+            except Refused as refusal:
+                is_busy = isinstance(refusal, LockBusy) or refusal.code in _REFUSED_WAITS
+                raise (busy if is_busy else refusal) from None
+
+    def _crash_wait(self, busy: LockBusy) -> float:
+        """Returns 0 if the call should not wait. The holder runs the same job, so it has the caller's lock-delay."""
+        target, holder = self._target, busy.holder
+        if not target.outwaits_crash or (holder and self._cannot_have_crashed(holder.fence)):
+            return 0
+        held_ms = holder.expires_in_ms + target.fields.get("delay_ms", 0) if holder else 0
+        wait: float = max(held_ms, busy.problem.get("delay_ms") or 0) / 1000 + _CRASH_WAIT_MARGIN
+        return wait if wait <= _CRASH_WAIT_MAX else 0
+
+    def _cannot_have_crashed(self, fence: int) -> bool:
+        """Whether the holder is this process, an enclosing `holdfast lock`, or a Redis key, whose fence is 0."""
+        is_enclosing = any(it.fence == fence for it in self._core.config.enclosing_holds)
+        return not fence or is_enclosing or bool(self._target.is_held_here and self._target.is_held_here(fence))
+
+    def _acquire(self) -> Operation[Granted]:
+        core = self._core
         self._wait_end = core.now + self._target.wait
         self._limit = max(self._wait_end + (_GRACE if self._target.wait else 0), core.now + core.config.timeout)
         asking, checking = core.spawn(self._within_limits()), core.spawn(self._refuse_wait_for_itself())
@@ -143,8 +182,10 @@ class Attempt:
             case "lease_expired" | "lease_released":
                 # The response with the grant was lost, and the hold has ended since.
                 return not target.token
-            case "wait_timeout" | "queue_full":
+            case "wait_timeout":
                 return now < self._wait_end
+            case "queue_full":
+                return now < self._wait_end and not target.outwaits_crash
             case "deadlock" if target.owner_after_deadlock and (owner := target.owner_after_deadlock()):
                 self._target = target.with_owner(owner)
                 return True
@@ -165,7 +206,8 @@ class Attempt:
             timeout = min(
                 wait + (TIMEOUT_MAX if wait > PROBE_EVERY else retries.next_timeout()), self._limit - core.now
             )
-            newest = core.spawn(core.ask(node, self._target.acquire(self.token, wait), read, timeout, retries.began))
+            acquire = self._target.acquire(self.token, wait, core.now - self._began)
+            newest = core.spawn(core.ask(node, acquire, read, timeout, retries.began))
             open_requests = [request for request in self._requests if not request.done]
             core.cancel(*open_requests[:-1])
             self._requests = [*open_requests[-1:], newest]

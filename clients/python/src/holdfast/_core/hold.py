@@ -239,7 +239,7 @@ class Hold:
         core, grant = self._core, self.grant
         span = min(grant.ttl, grant.max_left)
         if self.session:
-            is_late = grant.max_left < math.inf and self.target.wait > 0
+            is_late = grant.max_left < math.inf and self._attempt.wait > 0
         else:
             is_late = local_deadline(sent, span) - core.now < span / 2
         if is_late:

@@ -18,6 +18,8 @@ Share = Literal["exclusive", "shared"] | tuple[int, int]
 Kind = Literal["lock", "many", "election", "session"]
 
 TTL_DEFAULT = 30
+AUTO = "auto"
+"""The default `wait` of a lock: none, except that a call with an interval waits for a holder that may have crashed."""
 MANY_MAX = 64
 _DAY = 86_400
 _LIMITS = {"ttl": (0.1, _DAY), "delay": (0, 300), "min_hold": (0, _DAY), "max_hold": (0.1, 366 * _DAY)}
@@ -39,13 +41,27 @@ class Target:
     """Returns another owner to retry with, if the deadlock was caused only by the choice of the owner."""
     unguarded: tuple[Fenced, ...] = ()
     """Holds of these locks that this process keeps renewing although their guards are gone."""
+    is_tolerant: bool = False
+    """Whether it has an interval that is not strict."""
+    outwaits_crash: bool = False
+    """Whether a busy lock is worth one wait until the holder's lease would expire."""
+    is_held_here: Callable[[int], bool] | None = field(default=None, repr=False)
+    """Whether this process has the hold with this fence."""
 
     @classmethod
     def of(cls, kind: Kind, names: Iterable[str] | Mapping[str, Share], options: Mapping[str, Any]) -> Target:
-        wait = options.get("wait", None if kind == "election" else 0)
-        wait = math.inf if wait is None else seconds("wait", wait)
-        shares = {} if kind == "session" else _shares(names, options)
-        return cls(kind, shares, _fields(options), wait, options.get("token"), options.get("any_limit", False))
+        wait = options.get("wait", None if kind == "election" else AUTO)
+        shares, fields = {} if kind == "session" else _shares(names, options), _fields(options)
+        return cls(
+            kind,
+            shares,
+            fields,
+            wait=math.inf if wait is None else 0 if wait == AUTO else seconds("wait", wait),
+            token=options.get("token"),
+            any_limit=options.get("any_limit", False),
+            is_tolerant="once" in fields and not options.get("strict"),
+            outwaits_crash="once" in fields and wait == AUTO and not fields.get("min_hold_ms"),
+        )
 
     @classmethod
     def of_take_over(cls, names: str | Iterable[str], token: str, *, once: bool) -> Target:
@@ -63,10 +79,14 @@ class Target:
     def label(self) -> str:
         return "the session" if self.kind == "session" else "lock " + ", ".join(map(repr, self.shares))
 
+    @property
+    def may_wait(self) -> bool:
+        return self.wait > 0 or self.outwaits_crash
+
     def with_owner(self, owner: str) -> Target:
         return replace(self, fields={**self.fields, "owner": owner}, owner_after_deadlock=None)
 
-    def acquire(self, token: str, wait: float) -> Request:
+    def acquire(self, token: str, wait: float, elapsed: float) -> Request:
         fields = {**self.fields, "token": token}
         match self.kind:
             case "session":
@@ -79,7 +99,8 @@ class Target:
             case "lock":
                 path = named_path("locks", self.name, "/acquire")
                 fields |= self.shares[self.name]
-        return post(path, {**fields, "wait_ms": whole_ms(wait)}, "waits" if self.wait else "calls")
+        request = post(path, {**fields, "wait_ms": whole_ms(wait)}, "waits" if self.wait else "calls")
+        return replace(request, elapsed=elapsed) if self.is_tolerant else request
 
     def renew(self, token: str, session_id: str) -> Request:
         if self.kind == "session":

@@ -39,10 +39,19 @@ class Request:
     path: str
     body: bytes = field(default=b"", repr=False)
     pool: Pool = "calls"
+    elapsed: float | None = None
+    """For a tolerant `once`, how long before this request its call began. The cluster counts the period from then."""
 
     @property
     def method(self) -> str:
         return "POST" if self.body else "GET"
+
+    def headers(self, queued: float = 0) -> dict[str, str]:
+        """The headers that depend on the request, if it is sent this many seconds after it was created."""
+        headers = {"content-type": "application/json", "content-length": str(len(self.body))} if self.body else {}
+        if self.elapsed is not None:
+            headers["holdfast-elapsed-ms"] = str(int(max(self.elapsed + queued, 0) * 1000))
+        return headers
 
 
 def post(path: str, fields: Json, pool: Pool = "calls") -> Request:
@@ -88,6 +97,8 @@ class Exchange(Signal):
         self.request = request
         self.call_age = call_age
         """For how long the call has been trying to reach a node."""
+        self.queued = 0.0
+        """For how long it has waited in the transport, for a connection or a DNS lookup."""
         self.may_reach_other_cluster = False
         """Whether a holder sends it to a remembered address that DNS has not confirmed."""
         self.status = 0

@@ -50,8 +50,7 @@ class Connection:
         self.exchange, self._has_sent = exchange, False
         request = exchange.request
         headers = [("host", self._endpoint.authority), ("user-agent", "holdfast-python")]
-        if request.body:
-            headers += [("content-type", "application/json"), ("content-length", str(len(request.body)))]
+        headers += request.headers(exchange.queued).items()
         if api_key:
             headers.append(("authorization", f"Bearer {api_key}"))
         head = h11.Request(method=request.method, target=self._endpoint.base_path + request.path, headers=headers)

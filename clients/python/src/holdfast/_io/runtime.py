@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import ClassVar
 
+from .._core.hold import Hold
 from ..errors import ClientClosed
 from . import threads
 from .engine import Carrier, Engine
@@ -23,6 +24,8 @@ _inherited: list[Engine] = []
 
 class Runtime:
     """State shared by clients, guards and watches. The engine stops when the last of them is collected."""
+
+    is_fake = False
 
     def __init__(
         self, settings: Settings, now: Callable[[], float], transport: Callable[[Settings], Carrier] = Transport
@@ -102,19 +105,27 @@ def _stop(reference: weakref.ref[Engine], within: float) -> None:
         engine.stop(within)
 
 
-def live_engines() -> list[Engine]:
+def live_holds() -> list[Hold]:
+    """The holds and sessions that the clients of this process have now."""
+    engines = [it for it in _live_engines() if not it.is_inherited]
+    return [
+        hold for it in engines for hold in it.holders.holds() if hold.is_granted and not hold.lease.ending(it.now())
+    ]
+
+
+def _live_engines() -> list[Engine]:
     return [engine for reference in _engines.copy() if (engine := reference())]
 
 
 def _after_fork_in_child() -> None:
-    _inherited[:] = live_engines()
+    _inherited[:] = _live_engines()
     for engine in _inherited:
         engine.close_inherited_sockets()
 
 
 @atexit.register
 def _release_at_exit() -> None:
-    for engine in live_engines():
+    for engine in _live_engines():
         with suppress(ClientClosed):
             engine.run(engine.holders.abandon_unused(Caller()), shielded=True)
 

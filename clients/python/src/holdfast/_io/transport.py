@@ -156,7 +156,7 @@ class Transport:
         return connection
 
     def _begin(self, connection: Connection, exchange: Exchange, pool: _Pool) -> None:
-        del pool.queue[exchange]
+        exchange.queued = clock.now() - pool.queue.pop(exchange).began
         pool.busy += 1
         exchange.may_reach_other_cluster = exchange.request.pool in _URGENT and not connection.is_address_confirmed
         exchange.listeners[self] = partial(self._end, connection, exchange, pool)

@@ -25,6 +25,7 @@ class Call:
         self.name: str = self.fields.get("name") or unquote("".join(parts[1:2]))
         self.route = " ".join([request.method, parts[0], *["*"] * len(parts[1:2]), *parts[2:]])
         self._table = table
+        self._call_time = None if request.elapsed is None else table.schedule_time - request.elapsed
         self._attempts: list[Attempt] = []
         self._wait_end = table.now + int(self.fields.get("wait_ms", 0)) / 1000
 
@@ -43,7 +44,8 @@ class Call:
         if (next(iter(requests)), fields["token"]) not in table.attempts:
             session = self._session(fields["session"]) if "session" in fields else None
             attempts = [
-                Attempt(name, fields["token"], it, table.now, session, is_campaign) for name, it in requests.items()
+                Attempt(name, fields["token"], it, table.now, session, is_campaign, self._call_time)
+                for name, it in requests.items()
             ]
             table.begin(attempts, may_wait=fields["wait_ms"] > 0)
         call = self._attempts = [self._attempt(name) for name in requests]

@@ -19,6 +19,8 @@ _foreign: list[MemoryRuntime] = []
 
 
 class MemoryRuntime(Runtime):
+    is_fake = True
+
     def __init__(self, owner: str | None, clock: Callable[[], float], key: str | None = None) -> None:
         self.table = table = Table(now)
         settings = Settings(

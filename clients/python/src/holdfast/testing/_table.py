@@ -11,7 +11,7 @@ from .._core.wire import Json
 
 # Like those of real clusters, the fences do not fit into 32 bits, and differ from one table to another.
 _fences = itertools.count(1 << 48)
-# How long a dismissed waiter's token gets the same response again.
+# How long a dismissed waiter's token gets the same response again, and a slow run is kept for reconnecting standbys.
 _DISMISSAL_SECONDS = 75
 
 
@@ -41,7 +41,20 @@ class Run:
     owner: str
     fence: int
     done_at: float
-    period_end: float
+    until: float
+    """One period after the grant."""
+    covers: float | None
+    """If the run has a call time, the later of its grant and the end of its period."""
+
+    def end_for(self, attempt: Attempt) -> float:
+        """When the next run is due for this attempt."""
+        return self.until if self.covers is None or attempt.call_time is None else self.covers
+
+    def includes(self, attempt: Attempt) -> bool:
+        """Whether a new or waiting attempt asks for this run."""
+        if self.covers is None or attempt.call_time is None:
+            return attempt.schedule_since < self.until
+        return attempt.call_time < self.covers
 
 
 @dataclass(eq=False)
@@ -54,6 +67,11 @@ class Attempt:
     since: float
     session: Session | None = None
     is_campaign: bool = False
+    call_time: float | None = None
+    """When a tolerant `once` call began, in the table's `schedule_time`."""
+    period_end: float | None = None
+    """Set by the grant, if there is a call time."""
+    is_done: bool = False
     schedule_since: float = 0
     """`since` in the table's `schedule_time`."""
     fence: int = 0
@@ -79,6 +97,10 @@ class Attempt:
         return int(self.request.get("permits", 0))
 
     @property
+    def period(self) -> float:
+        return float(self.request["once"]["period_ms"]) / 1000
+
+    @property
     def ttl_ms(self) -> int:
         return self.session.ttl_ms if self.session else int(self.request.get("ttl_ms", 30_000))
 
@@ -102,7 +124,10 @@ class Table:
         self.history: list[Json] = []
         self._clock = clock
         self._delay_ends: dict[str, float] = {}
-        self._runs: dict[str, Run] = {}
+        self._longest_runs: dict[str, Run] = {}
+        self._latest_runs: dict[str, Run] = {}
+        self._incomplete: dict[str, tuple[float, float]] = {}
+        """The length and the end of the period that an attempt has begun without completing its run."""
         self.dismissals: dict[tuple[str, str], Run] = {}
         self._skipped = 0.0
 
@@ -151,8 +176,10 @@ class Table:
 
     def begin(self, call: list[Attempt], *, may_wait: bool) -> None:
         """Grants all locks of a call, or puts it into their queues."""
+        for it in call:
+            it.schedule_since = self.schedule_time
         if run := self._completed_run(call[0]):
-            raise self._already_done(run)
+            raise self._already_done(run, call[0])
         for it in call:
             is_used = any(not other.is_rival for other in self.holders(it.name) + self.waiters(it.name))
             if is_used and self.limits[it.name] != it.request.get("limit"):
@@ -166,7 +193,6 @@ class Table:
         for it in call:
             self.attempts[it.name, it.token] = it
             if obstacle:
-                it.schedule_since = self.schedule_time
                 self.queue.append(it)
                 self.emit("queued", it)
             else:
@@ -193,6 +219,10 @@ class Table:
         attempt.fence, attempt.since, attempt.schedule_since = next(_fences), self.now, self.schedule_time
         attempt.metadata = attempt.request.get("value", attempt.request.get("metadata", {}))
         attempt.min_hold_end = self.now + attempt.request.get("min_hold_ms", 0) / 1000
+        if attempt.call_time is not None:
+            period, end = self._incomplete.get(attempt.name, (0, 0))
+            is_same_period = period == attempt.period and attempt.call_time < end
+            attempt.period_end = end if is_same_period else attempt.call_time + attempt.period
         self.renew(attempt)
         self.held.append(attempt)
         self.emit("acquired", attempt, ttl_ms=attempt.ttl_ms, metadata=attempt.metadata, slots=attempt.slots)
@@ -227,7 +257,10 @@ class Table:
             self._delay_ends[hold.name] = max(self._delay_ends.get(hold.name, 0), delay_end)
         if kind == "forced" and hold.session:
             hold.session.forced.append({"name": hold.name, "fence": hold.fence})
-        self.emit(kind, hold, cause=cause or kind, held_ms=self.ms_since(hold.since), **operator)
+        if hold.period_end is not None and not hold.is_done:
+            self._incomplete[hold.name] = hold.period, hold.period_end
+        done = hold.is_done if "once" in hold.request else None
+        self.emit(kind, hold, cause=cause or kind, held_ms=self.ms_since(hold.since), done=done, **operator)
         self.history.append({**self.events[-1], "ended": cause or kind})
 
     def end_session(self, session: Session, kind: str) -> None:
@@ -244,15 +277,18 @@ class Table:
         self.events.append({**event, **share, **fields})
 
     def _complete(self, hold: Attempt) -> None:
-        """Records the run, and dismisses the `once` waiters that came before the end of its period."""
-        period_end = hold.schedule_since + hold.request["once"]["period_ms"] / 1000
-        run = Run(hold.request["owner"], hold.fence, self.schedule_time, period_end)
-        if self._runs.get(hold.name, run).period_end <= period_end:
-            self._runs[hold.name] = run
+        """Records the run, and dismisses its standbys."""
+        covers = None if hold.period_end is None else max(hold.schedule_since, hold.period_end)
+        run = Run(hold.request["owner"], hold.fence, self.schedule_time, hold.schedule_since + hold.period, covers)
+        hold.is_done = True
+        self._incomplete.pop(hold.name, None)
+        self._latest_runs[hold.name] = run
+        if self._longest_runs.get(hold.name, run).until <= run.until:
+            self._longest_runs[hold.name] = run
         for waiter in self.waiters(hold.name):
-            if "once" in waiter.request and waiter.schedule_since < period_end:
+            if "once" in waiter.request and run.includes(waiter):
                 self.leave(waiter, "already_done", None)
-                waiter.rejection = self._already_done(run)  # Only the requests that are waiting see this.
+                waiter.rejection = self._already_done(run, waiter)  # Only the requests that are waiting see this.
                 self.dismissals[waiter.name, waiter.token] = run
 
     def _completed_run(self, attempt: Attempt) -> Run | None:
@@ -262,11 +298,15 @@ class Table:
         run = self.dismissals.get((attempt.name, attempt.token))
         if run and self.schedule_time < run.done_at + _DISMISSAL_SECONDS:
             return run
-        run = self._runs.get(attempt.name)
-        return run if run and self.schedule_time < run.period_end else None
+        run = self._latest_runs.get(attempt.name)
+        if not run or run.covers is None or attempt.call_time is None:
+            run = self._longest_runs.get(attempt.name)
+        is_kept = run and self.schedule_time < max(run.until, run.done_at + _DISMISSAL_SECONDS)
+        return run if run and is_kept and run.includes(attempt) else None
 
-    def _already_done(self, run: Run) -> Rejection:
-        ago_ms, next_in_ms = self.ms_since(run.done_at - self._skipped), self.ms_until(run.period_end - self._skipped)
+    def _already_done(self, run: Run, attempt: Attempt) -> Rejection:
+        ago_ms = self.ms_since(run.done_at - self._skipped)
+        next_in_ms = self.ms_until(run.end_for(attempt) - self._skipped)
         return Rejection("already_done", owner=run.owner, fence=run.fence, done_ms_ago=ago_ms, next_in_ms=next_in_ms)
 
     def _cycle(self, waiter: Attempt, owner: str, path: list[str]) -> list[str] | None:
