@@ -1,10 +1,11 @@
-"""Processes, a clock and waiting, for the tests."""
+"""Processes, a clock, waiting and the manual's examples, for the tests."""
 
 import asyncio
 import functools
 import os
 import queue
 import random
+import re
 import signal
 import socket
 import subprocess
@@ -32,6 +33,15 @@ def eventually(condition):
         assert time.monotonic() < deadline, "the condition never held"
         time.sleep(0.02)
     return result
+
+
+def examples(page="docs/clients/python.md"):
+    return re.findall(r"```python\n(.*?)```", (ROOT / page).read_text(), re.DOTALL)
+
+
+def example_with(text):
+    [example] = [it for it in examples() if text in it]
+    return example
 
 
 def in_loop(test):

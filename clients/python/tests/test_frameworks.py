@@ -4,7 +4,6 @@ import asyncio
 import http.client
 import itertools
 import queue
-import re
 import signal
 import socket
 import sys
@@ -16,7 +15,7 @@ from apscheduler.events import EVENT_JOB_ERROR, EVENT_JOB_EXECUTED
 from apscheduler.schedulers.asyncio import AsyncIOScheduler
 from apscheduler.schedulers.background import BackgroundScheduler
 
-from support import PATIENCE, ROOT, SHORT, eventually
+from support import PATIENCE, ROOT, SHORT, eventually, example_with
 
 CELERY = [sys.executable, "-m", "celery", "-A", "celery_app"]
 
@@ -39,6 +38,17 @@ def test_celery_tasks_exclude_each_other_and_outlive_their_ttl(start, python, ru
     lines = runs()
     lines.remove(f"nightly-{parents_lock}")
     assert lines == ["begin", "end"] * 2
+
+
+def test_the_manuals_late_task_runs_again_after_its_pool_process_is_killed(start, python, runs, name, tmp_path):
+    task = example_with("acks_late").replace('"nightly-invoices"', f"{name!r}, ttl={SHORT}")
+    (tmp_path / "shop.py").write_text(
+        "from celery_app import *\nRETRY_FOR = (holdfast.LockBusy, holdfast.Unreachable)\n"
+        + task.replace("...", "record('begin'), Path('runs').read_text().count('begin') > 1 or os.kill(os.getpid(), 9)")
+    )
+    assert python("import shop; shop.send_invoices.delay()").wait() == 0
+    start(sys.executable, "-m", "celery", "-A", "shop", "worker", "--concurrency=1", "--without-heartbeat")
+    eventually(lambda: runs() == ["begin"] * 2)
 
 
 def test_celery_beat_sends_only_while_it_leads(start, locks, name, runs):
@@ -122,9 +132,7 @@ def test_cron_jobs_run_once_and_the_others_exit_silently(python, endpoints, name
 
 @pytest.mark.skipif(bool(sysconfig.get_config_var("Py_GIL_DISABLED")), reason="psycopg-binary is not installed")
 def test_the_manuals_fenced_write_commits_unless_its_fence_is_stale(python):
-    [example] = re.findall(
-        r"```python\n(import psycopg.*?)```", (ROOT / "docs/clients/python.md").read_text(), re.DOTALL
-    )
+    example = example_with("import psycopg")
     status = python(example, under=[sys.executable, ROOT / "clients/conformance/fenced_write.py"]).wait()
     if status == 77:
         pytest.skip("PostgreSQL is not installed")

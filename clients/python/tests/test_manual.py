@@ -1,28 +1,26 @@
 """The examples of the manual."""
 
-import re
 import sys
 
-from support import ROOT
+from support import examples
 
 
 def test_the_examples_run_as_they_are_written(start):
-    examples = re.findall(r"```python\n(.*?)```", (ROOT / "docs/clients/python.md").read_text(), re.DOTALL)
-    examples = [it for it in examples if "import psycopg" not in it]  # See test_frameworks.py.
-    examples.append("""
+    code = [it for it in examples() if "import psycopg" not in it]  # See test_frameworks.py.
+    code.append("""
 from holdfast.testing import FakeClient
 with FakeClient() as fake, fake.installed():
     test_the_report_is_skipped_while_another_machine_runs_it(fake)
 assert sync.max_retries is None
 assert holdfast.Unreachable in sync.autoretry_for
 """)
-    program = start(sys.executable, "-c", "\n".join(examples))
+    program = start(sys.executable, "-c", "\n".join(code))
     assert program.line().startswith("storing 1 with fence")
     assert program.wait() == 0
 
 
 def test_the_example_of_the_readme_runs_as_it_is_written(start):
-    [example] = re.findall(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
+    [example] = examples("README.md")
     program = start(sys.executable, "-c", example)
     assert program.line().startswith("working with fence")
     assert program.wait() == 0
