@@ -38,6 +38,7 @@ class VirtualClient:
             exchange = self.core.outbox.popleft()
             sent = exchange.request
             self.pending[exchange] = Request(exchange.node, sent.method, sent.path, sent.body)
+            self.pending[exchange].headers = sent.headers()
             self.requests.append(self.pending[exchange])
         return TICK
 
