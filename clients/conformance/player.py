@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Protocol
 from urllib.parse import parse_qsl
@@ -31,6 +31,7 @@ class Request:
     open: bool = True
     answer: Json | None = None
     age_ms: float = 0
+    headers: dict[str, str] = field(default_factory=dict)
 
     def fields(self) -> Json:
         """Returns the request as a JSON object, to match patterns against."""
@@ -40,7 +41,9 @@ class Request:
         except ValueError:
             body = repr(self.body)
         head = {"node": self.node, "method": self.method, "path": path, "query": dict(parse_qsl(query))}
-        return {**head, "body": body, "open": self.open, "age_ms": int(self.age_ms)}
+        elapsed = self.headers.get("holdfast-elapsed-ms")
+        elapsed_ms = int(elapsed) if elapsed and elapsed.isdecimal() else elapsed
+        return {**head, "body": body, "elapsed_ms": elapsed_ms, "open": self.open, "age_ms": int(self.age_ms)}
 
 
 @dataclass

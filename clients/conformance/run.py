@@ -24,7 +24,7 @@ from player import Failure, Handshakes, Json, Player, Request, body_of, load_cas
 NODES = 3
 POLL_S = 0.01
 # These are off by default, so that a client that passes the kit keeps passing it.
-OPT_IN = {"short_waits"}
+OPT_IN = {"short_waits", "call_time", "crash_wait"}
 
 
 def main() -> int:
@@ -150,7 +150,8 @@ class _Handler(BaseHTTPRequestHandler):
             super().handle()
 
     def do_POST(self) -> None:
-        request = Request(self.server.number, self.command, self.path, self._body())
+        received = {name.lower(): value for name, value in self.headers.items()}
+        request = Request(self.server.number, self.command, self.path, self._body(), headers=received)
         self.server.requests.append(request)
         while request.open and request.answer is None:
             request.open = self._is_open()

@@ -1,6 +1,7 @@
 //! The client, its builder and its retry loop.
 
-use std::sync::Arc;
+use std::collections::HashSet;
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
@@ -55,6 +56,7 @@ pub(crate) struct Shared {
     pub(crate) long_poll: Duration,
     clock: Clock,
     outer_holds: Vec<Fenced>,
+    guarded_fences: Mutex<HashSet<u64>>,
     pub(crate) default_owner: Option<DefaultOwner>,
 }
 
@@ -153,6 +155,7 @@ impl ClientBuilder {
             long_poll,
             clock,
             outer_holds,
+            guarded_fences: Mutex::default(),
             default_owner,
         };
         Ok(Client { shared: Arc::new(shared) })
@@ -181,6 +184,11 @@ impl Client {
     /// See [`ClientBuilder::running_under`].
     pub fn running_under(&self) -> &[Fenced] {
         &self.shared.outer_holds
+    }
+
+    /// The fences for which this client has a guard.
+    pub(crate) fn guarded_fences(&self) -> MutexGuard<'_, HashSet<u64>> {
+        self.shared.guarded_fences.lock().expect("the mutex is not poisoned")
     }
 
     /// Returns `owner` if it is set, or else the client's default owner for this token, if there is one.

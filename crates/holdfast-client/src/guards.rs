@@ -1,6 +1,7 @@
 //! Locks, sessions and leaderships that renew themselves and report their loss.
 
 mod cleanup;
+mod crashed_holder;
 pub(crate) mod election;
 pub(crate) mod error;
 pub(crate) mod guard;

@@ -3,7 +3,7 @@
 use holdfast_api::{ErrorCode, Grant, GrantMany, Holder, Lock, Mode, Problem, Token};
 
 use super::admission::Admission;
-use super::attempt::Attempt;
+use super::attempt::{Attempt, Call};
 use super::grant::GrantBody;
 use super::target::Target;
 use crate::client::Client;
@@ -20,7 +20,7 @@ impl Client {
     /// Fails with `held` or `wait_timeout` if the lock is busy. A request that got no response may still have acquired the
     /// lock, so retry it with the same token, or release that token.
     pub async fn acquire(&self, name: &str, acquire: &Acquire) -> Result<Answer<Grant>, CallError> {
-        self.acquire_target(&Target::One(lock_name(name)?), acquire, &mut None).await
+        self.acquire_target(&Target::One(lock_name(name)?), acquire, Call::begin(self), &mut None).await
     }
 
     /// Acquires all of these locks or none. `acquire.share` is ignored. Metadata, a session and hold options are not supported.
@@ -29,7 +29,8 @@ impl Client {
         locks: &[(&str, Share)],
         acquire: &Acquire,
     ) -> Result<Answer<GrantMany>, CallError> {
-        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, &mut None).await
+        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, Call::begin(self), &mut None)
+            .await
     }
 
     /// Stores each token in `in_use` before sending it, so that a caller that cancels can release it.
@@ -37,23 +38,30 @@ impl Client {
         &self,
         target: &Target,
         acquire: &Acquire,
+        call: Call,
         in_use: &mut Option<Token>,
     ) -> Result<Answer<T>, CallError> {
         if let (Target::Many(_), Some(detail)) = (target, invalid_for_many(acquire)) {
             return Err(CallError::invalid_argument(detail));
         }
-        let acquire = &Acquire {
-            owner: self.owner_or_default(acquire.owner.clone(), acquire.token.as_ref()),
-            ..acquire.clone()
-        };
         let mut admission = Admission::new(self, target, acquire);
         let mut backoff = Backoff::up_to(backoff::PAUSE_MAX);
         let mut early_timeout = None;
         let attempts = async {
+            let owner = self.owner_or_default(acquire.owner.clone(), acquire.token.as_ref());
+            let mut acquire = Acquire { owner, ..acquire.clone() };
             loop {
                 let _permit = admission.next().await?;
                 let token = in_use.insert(acquire.token.clone().unwrap_or_else(fresh_token));
-                match Attempt::new(self, target, token, acquire, &admission).run().await {
+                let result = Attempt::new(self, target, token, &acquire, call, &admission).run().await;
+                if let Err(CallError::Refused(refusal)) = &result
+                    && acquire.any_limit
+                    && let Some(share) = acquire.share.under_limit_in_force(refusal)
+                {
+                    acquire.share = share;
+                    continue;
+                }
+                match result {
                     Err(CallError::Refused(refusal))
                         if refusal.is(ErrorCode::Held) && admission.is_polling() =>
                     {

@@ -17,7 +17,7 @@ use super::target::Target;
 use crate::client::{Client, TIMEOUTS_AFTER_CONTACT};
 use crate::http::classify::Failure;
 use crate::http::lookup::LOOKUP_PATIENCE;
-use crate::http::request::Purpose;
+use crate::http::request::{Purpose, Request};
 use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::route::Route;
 use crate::http::transport::within;
@@ -33,11 +33,27 @@ const RESEND_MARGIN: Duration = Duration::from_secs(10);
 const OVERLAP: Duration = Duration::from_secs(5);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
+/// What all attempts of one call share.
+#[derive(Clone, Copy)]
+pub(crate) struct Call {
+    /// The cluster counts the period of a tolerant `once` from this moment.
+    pub(crate) began: Moment,
+    /// Whether a full queue is retried until the wait ends.
+    pub(crate) retries_full_queue: bool,
+}
+
+impl Call {
+    pub(crate) fn begin(client: &Client) -> Self {
+        Self { began: client.now(), retries_full_queue: true }
+    }
+}
+
 pub(super) struct Attempt<'a, T> {
     client: &'a Client,
     target: &'a Target,
     token: &'a Token,
     acquire: &'a Acquire,
+    call: Call,
     started: Moment,
     /// The time at which the attempt stops waiting in the cluster's queue.
     wait_end: Option<Moment>,
@@ -67,6 +83,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
         target: &'a Target,
         token: &'a Token,
         acquire: &'a Acquire,
+        call: Call,
         admission: &Admission<'_>,
     ) -> Self {
         Self {
@@ -74,6 +91,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             target,
             token,
             acquire,
+            call,
             started: admission.admitted,
             wait_end: if admission.may_wait() { admission.wait_end } else { Some(admission.admitted) },
             deadline: admission.deadline(),
@@ -130,7 +148,9 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
                 _ => self.failing_since.or(Some(now)),
             };
             let (failure, queue_full) = match failure {
-                Failure::Refused(refusal) if refusal.is(ErrorCode::QueueFull) => {
+                Failure::Refused(refusal)
+                    if refusal.is(ErrorCode::QueueFull) && self.call.retries_full_queue =>
+                {
                     (Failure::Transient { may_have_happened: false, why: refusal.to_string() }, Some(refusal))
                 }
                 failure => (failure, None),
@@ -158,7 +178,9 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             (true, false) => self.timeout.min(left),
             (false, _) => wait + RetryPolicy::TIMEOUT_MAX,
         };
-        let request = self.target.acquire(self.acquire.body(token, wait));
+        let is_tolerant = self.acquire.options.once.is_some() && !self.acquire.strict;
+        let elapsed = is_tolerant.then(|| now.since(self.call.began));
+        let request = Request { elapsed, ..self.target.acquire(self.acquire.body(token, wait)) };
         let response = Box::pin(async move {
             verify(within(timeout, client.exchange(at, route, &request)).await?, token)
                 .map_err(Failure::Protocol)

@@ -9,7 +9,7 @@ use crate::model::error::{AlreadyDone, CallError, Refusal, Unanswered};
 /// Why a lock was not acquired. The protected work must not start in any of these cases.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AcquireError {
-    /// The lock is busy, and the attempt does not wait.
+    /// The lock is busy, and the caller has set no wait.
     #[error("the lock is {}", busy_text(.holder.as_ref(), *.delay))]
     Busy {
         /// The holder, if the service reported one.

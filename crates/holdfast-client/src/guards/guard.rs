@@ -49,6 +49,7 @@ impl Guard {
         let ConfirmedGrant { sent, owner, token, grants, slots, max_left_ms, .. } = granted;
         lease.set_max_hold(sent, max_left_ms);
         lease.fence.get_or_init(|| grants[0].fence);
+        lease.client.guarded_fences().extend(grants.iter().map(|grant| grant.fence));
         let (renewing, watching) = (Task::default(), Task::spawn(watch_deadline(lease.clone())));
         let cleanup = Cleanup::new(&lease.client, &target, lease.session.clone());
         let mut guard = Self {
@@ -211,6 +212,9 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
+        for grant in &self.grants {
+            self.lease.client.guarded_fences().remove(&grant.fence);
+        }
         match (self.state(), self.on_drop) {
             (LeaseState::Held { .. }, Some(run)) => {
                 // A drop may be accidental, so work that watches `lost()` has to be told to stop.

@@ -8,10 +8,12 @@ use holdfast_api::{ErrorCode, Grant, GrantMany, HeldBy, Holder, Leadership, Lock
 use serde_json::{Map, Value};
 
 use super::cleanup::{Cleanup, PendingToken};
+use super::crashed_holder;
 use super::error::{AcquireError, LossReason};
 use super::guard::Guard;
 use super::lease::Lease;
 use super::session::Session;
+use crate::calls::attempt::Call;
 use crate::calls::grant::{ConfirmedGrant, granted};
 use crate::calls::target::Target;
 use crate::client::Client;
@@ -41,7 +43,7 @@ impl Client {
             is_many: true,
             acquire: Acquire::default(),
             session: None,
-            accepts_any_limit: false,
+            is_wait_set: false,
             listener: None,
         }
     }
@@ -57,7 +59,8 @@ pub struct LockRequest {
     is_many: bool,
     pub(super) acquire: Acquire,
     session: Option<Arc<Lease>>,
-    accepts_any_limit: bool,
+    /// Tells an explicit wait of zero from the default.
+    is_wait_set: bool,
     listener: Option<Listener>,
 }
 
@@ -114,18 +117,18 @@ impl LockRequest {
         self
     }
 
-    /// How long to wait for a busy lock. By default the attempt does not wait.
+    /// How long to wait for a busy lock. By default the attempt does not wait, except with [`LockRequest::once`].
     #[must_use]
     pub fn wait(mut self, wait: Duration) -> Self {
         self.acquire.wait = if wait.is_zero() { Wait::No } else { Wait::AtMost(wait) };
-        self
+        Self { is_wait_set: true, ..self }
     }
 
     /// Waits until the lock is granted.
     #[must_use]
     pub fn wait_forever(mut self) -> Self {
         self.acquire.wait = Wait::Forever;
-        self
+        Self { is_wait_set: true, ..self }
     }
 
     /// A public label of 1 to 256 bytes. The default is `anonymous`, unless the client comes from [`Client::from_env`].
@@ -171,8 +174,9 @@ impl LockRequest {
 
     /// Accepts the current limit of a single lock that is in use. This avoids refusals while a rollout changes the limit.
     #[must_use]
-    pub fn any_limit(self) -> Self {
-        Self { accepts_any_limit: true, ..self }
+    pub fn any_limit(mut self) -> Self {
+        self.acquire.any_limit = true;
+        self
     }
 
     /// Calls `notify` with the holder after half a second of waiting, and when the attempt ends without a grant.
@@ -203,7 +207,12 @@ impl LockRequest {
     }
 
     /// Allows one completed run in each interval of a schedule, up to 366 days. After [`Guard::release_done`], acquires end
-    /// with [`AcquireError::AlreadyDone`] for the [`schedule_period`](crate::schedule_period), counted from that run's grant.
+    /// with [`AcquireError::AlreadyDone`] for the [`schedule_period`](crate::schedule_period), counted from the period's
+    /// first call.
+    ///
+    /// Unless you set a [wait](Self::wait), even of zero, or a minimum hold, a busy lock is awaited once in case its holder has
+    /// crashed: for the rest of its lease, the [delay](Self::delay) and 2 s, if that is at most a minute. The result is
+    /// [`AcquireError::Busy`] if the lock is still held then.
     #[must_use]
     pub fn once(mut self, interval: Duration) -> Self {
         self.acquire.options.once = Some(interval);
@@ -281,6 +290,7 @@ impl LockRequest {
             // The lock may have been granted despite these errors. That is rare, but in a session the hold would never
             // expire.
             (Err(AcquireError::WaitTimeout | AcquireError::Protocol(_)), _) => self.session.is_some(),
+            (Err(AcquireError::Busy { .. }), _) => self.session.is_some() && self.waits_for_crashed_holder(),
             _ => false,
         };
         if !needs_release {
@@ -290,7 +300,7 @@ impl LockRequest {
     }
 
     async fn notify_waiting(&self, target: &Target) {
-        let Some(Listener(notify)) = self.listener.as_ref().filter(|_| self.waits()) else { return };
+        let Some(Listener(notify)) = self.listener.as_ref().filter(|_| self.may_wait()) else { return };
         tokio::time::sleep(NOTICE_AFTER).await;
         for (name, _) in target.shares(self.acquire.share) {
             let lock = self.client.get_without_timeout(name).await;
@@ -300,36 +310,57 @@ impl LockRequest {
         }
     }
 
-    fn waits(&self) -> bool {
-        self.acquire.wait != Wait::No
+    fn may_wait(&self) -> bool {
+        self.acquire.wait != Wait::No || self.waits_for_crashed_holder()
     }
 
-    /// Acquires, and starts over with the lock's current limit if [`LockRequest::any_limit`] allows it.
+    /// With a minimum hold, a lease also outlasts a job that has succeeded.
+    fn waits_for_crashed_holder(&self) -> bool {
+        let HoldOptions { once, min_hold, .. } = self.acquire.options;
+        !self.is_wait_set && once.is_some() && min_hold.is_none_or(|hold| hold.is_zero())
+    }
+
+    /// Acquires, and tries once more with a wait if the holder of a scheduled job may have crashed.
     async fn grant(
         &self,
         target: &Target,
         owner: Option<String>,
         in_use: &mut Option<Token>,
     ) -> Result<ConfirmedGrant, CallError> {
-        let (client, mut acquire) = (&self.client, Acquire { owner, ..self.acquire.clone() });
-        let until = acquire.wait.until(client.now());
-        loop {
-            let result = match target {
-                Target::One(_) => client.acquire_target::<Grant>(target, &acquire, in_use).await.map(granted),
-                Target::Election(..) => {
-                    client.acquire_target::<Leadership>(target, &acquire, in_use).await.map(granted)
-                }
-                Target::Many(_) => {
-                    client.acquire_target::<GrantMany>(target, &acquire, in_use).await.map(granted)
-                }
-            };
-            let (Err(CallError::Refused(refusal)), true) = (&result, self.accepts_any_limit) else {
-                return result;
-            };
-            let Some(share) = acquire.share.under_limit_in_force(refusal) else { return result };
-            acquire.share = share;
-            if let (Wait::AtMost(_), Some(until)) = (acquire.wait, until) {
-                acquire.wait = Wait::AtMost(until.since(client.now()));
+        let (acquire, call) = (Acquire { owner, ..self.acquire.clone() }, Call::begin(&self.client));
+        let first = self.send(target, &acquire, call, in_use).await;
+        let wait = match &first {
+            Err(CallError::Refused(refusal)) if self.waits_for_crashed_holder() => {
+                crashed_holder::wait_for(&self.client, refusal, acquire.options.delay)
+            }
+            _ => None,
+        };
+        let Some(wait) = wait else { return first };
+        *in_use = None;
+        let acquire = Acquire { wait: Wait::AtMost(wait), ..acquire };
+        match self.send(target, &acquire, Call { retries_full_queue: false, ..call }, in_use).await {
+            Err(CallError::Refused(refusal)) if crashed_holder::is_wait_rejected(&refusal) => first,
+            second => second,
+        }
+    }
+
+    async fn send(
+        &self,
+        target: &Target,
+        acquire: &Acquire,
+        call: Call,
+        in_use: &mut Option<Token>,
+    ) -> Result<ConfirmedGrant, CallError> {
+        let client = &self.client;
+        match target {
+            Target::One(_) => {
+                client.acquire_target::<Grant>(target, acquire, call, in_use).await.map(granted)
+            }
+            Target::Election(..) => {
+                client.acquire_target::<Leadership>(target, acquire, call, in_use).await.map(granted)
+            }
+            Target::Many(_) => {
+                client.acquire_target::<GrantMany>(target, acquire, call, in_use).await.map(granted)
             }
         }
     }
@@ -345,7 +376,7 @@ impl LockRequest {
             Some(session) => granted.max_left_ms.is_some() && session.deadline().is_some(),
             None => local_deadline(granted.sent, ttl).since(self.client.now()) < ttl / 2,
         };
-        if self.waits() && needs_renewal {
+        if self.may_wait() && needs_renewal {
             self.confirm(target, &mut granted, ttl).await?;
         }
         let deadline_after = |span| local_deadline(granted.sent, span);
@@ -385,16 +416,18 @@ impl LockRequest {
             CallError::Unanswered(unanswered) => return AcquireError::Unreachable(unanswered),
             CallError::Protocol(what) => return AcquireError::Protocol(what),
         };
-        if let (Some(Listener(notify)), Some(holder)) = (&self.listener, refusal.field("holder")) {
+        if let (Some(Listener(notify)), Some(holder)) = (&self.listener, refusal.holder.clone()) {
             let lock = refusal.lock().unwrap_or_else(|| self.locks[0].0.clone());
             notify(WaitNotice::NotGranted { lock, holder });
         }
         match refusal.code {
-            Some(ErrorCode::Held) if !self.waits() => AcquireError::Busy {
-                holder: refusal.holder,
-                queue_length: refusal.queue_length.unwrap_or(0),
-                delay: refusal.delay,
-            },
+            Some(ErrorCode::Held | ErrorCode::WaitTimeout) if self.acquire.wait == Wait::No => {
+                AcquireError::Busy {
+                    holder: refusal.holder,
+                    queue_length: refusal.queue_length.unwrap_or(0),
+                    delay: refusal.delay,
+                }
+            }
             Some(ErrorCode::Held | ErrorCode::WaitTimeout) => AcquireError::WaitTimeout,
             Some(ErrorCode::Deadlock) => AcquireError::Deadlock { cycle: refusal.cycle },
             Some(ErrorCode::AlreadyDone) => {

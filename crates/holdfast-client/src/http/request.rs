@@ -1,6 +1,7 @@
 //! Requests and their paths.
 
 use std::fmt::Write;
+use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::LockName;
@@ -19,6 +20,8 @@ pub(crate) struct Request {
     /// Whether the request is read-only.
     pub(crate) is_read: bool,
     pub(crate) purpose: Purpose,
+    /// How long ago the call began. A request that has it must be built again for each send.
+    pub(crate) elapsed: Option<Duration>,
 }
 
 /// Selects the connections and the limit that a request uses.
@@ -44,7 +47,14 @@ impl Purpose {
 
 impl Request {
     pub(crate) fn get(path: impl Into<String>) -> Self {
-        Self { method: Method::GET, path: path.into(), json: None, is_read: true, purpose: Purpose::Other }
+        Self {
+            method: Method::GET,
+            path: path.into(),
+            json: None,
+            is_read: true,
+            purpose: Purpose::Other,
+            elapsed: None,
+        }
     }
 
     /// A `GET` of the base URL itself.
@@ -64,7 +74,14 @@ impl Request {
     pub(crate) fn new(method: Method, path: impl Into<String>, body: &impl Serialize) -> Self {
         let json = serde_json::to_vec(body).expect("requests of the API have string keys only");
         let path = path.into();
-        Self { method, purpose: Purpose::of_write(&path), path, json: Some(json.into()), is_read: false }
+        Self {
+            method,
+            purpose: Purpose::of_write(&path),
+            path,
+            json: Some(json.into()),
+            is_read: false,
+            elapsed: None,
+        }
     }
 
     /// Adds a query parameter, if it has a value.
@@ -95,8 +112,7 @@ pub(crate) fn election_path(name: &LockName, action: &str) -> String {
     path("elections", name, action)
 }
 
-/// URL parsers remove the segments `.` and `..`, even encoded, so these two names go into the query. All other names stay
-/// in the path, because nodes of version 0.1 do not know the parameter.
+/// URL parsers remove the segments `.` and `..`, even encoded, so these two names go into the query.
 fn path(collection: &str, name: &LockName, action: &str) -> String {
     match name.as_str() {
         name @ ("." | "..") => format!("/v1/{collection}/-{action}?name={name}"),

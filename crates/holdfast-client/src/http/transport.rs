@@ -137,6 +137,9 @@ impl Transport {
         if let Some(key) = key {
             builder = builder.bearer_auth(key.latest());
         }
+        if let Some(elapsed) = request.elapsed {
+            builder = builder.header("Holdfast-Elapsed-Ms", elapsed.as_millis().to_string());
+        }
         if let Some(json) = &request.json {
             builder = builder.header(CONTENT_TYPE, "application/json").body(json.clone());
         }

@@ -30,6 +30,8 @@ pub struct Acquire {
     pub options: HoldOptions,
     /// Whether the interval of `once` is [strict](crate::LockRequest::strict).
     pub strict: bool,
+    /// Whether to [accept the current limit](crate::LockRequest::any_limit) of a semaphore.
+    pub any_limit: bool,
 }
 
 impl Acquire {

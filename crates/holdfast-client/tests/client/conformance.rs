@@ -18,7 +18,9 @@ fn the_client_passes_the_conformance_kit() {
     let mut runner =
         std::process::Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/conformance/run.py"));
     // The client runs no work, and has no `close`: a guard outlives it.
-    runner.args(["--also", "short_waits", "--without", "close", "--"]).arg(std::env::current_exe().unwrap());
+    runner
+        .args(["--also", "short_waits,call_time,crash_wait", "--without", "close", "--"])
+        .arg(std::env::current_exe().unwrap());
     runner.args(["--exact", "conformance::driver", "--ignored", "--nocapture", "--quiet"]);
     assert!(runner.env("PYTHONDONTWRITEBYTECODE", "1").status().unwrap().success());
 }
@@ -148,7 +150,10 @@ impl Driver {
         }
         let (max_hold, once) = (span(&command["max_hold_ms"]), span(&command["once_ms"]));
         let options = HoldOptions { max_hold, once, ..HoldOptions::default() };
-        request.wait(span(&command["wait_ms"]).unwrap_or_default()).hold_options(options)
+        if let Some(wait) = span(&command["wait_ms"]) {
+            request = request.wait(wait);
+        }
+        request.hold_options(options)
     }
 
     async fn store(&self, result: Result<Held, AcquireError>) -> Value {

@@ -32,6 +32,7 @@ pub(crate) struct Seen {
     pub(crate) path: String,
     pub(crate) query: Option<String>,
     pub(crate) authorization: Option<String>,
+    pub(crate) elapsed_ms: Option<u64>,
     /// The name in the client's certificate.
     pub(crate) certificate: Option<String>,
     pub(crate) body: Value,
@@ -326,12 +327,15 @@ async fn respond(
     let path = request.uri().path().to_owned();
     let query = request.uri().query().map(String::from);
     let authorization = request.headers().get("authorization").map(|value| value.to_str().unwrap().into());
+    let elapsed = request.headers().get("holdfast-elapsed-ms");
+    let elapsed_ms = elapsed.map(|value| value.to_str().unwrap().parse().unwrap());
     let body = request.into_body().collect().await.map_err(std::io::Error::other)?.to_bytes();
     let seen = Seen {
         action: path.rsplit('/').next().unwrap_or("").into(),
         path,
         query,
         authorization,
+        elapsed_ms,
         certificate,
         body: serde_json::from_slice(&body).unwrap_or(Value::Null),
         at: Instant::now(),

@@ -9,6 +9,7 @@ mod cancellation;
 mod certificate_cases;
 mod certificates;
 mod conformance;
+mod crashed_holder;
 mod descriptor_limit;
 mod dns;
 mod elections;

@@ -215,7 +215,7 @@ async fn acquire(
             }
             let request = request.hold_options(options.options());
             let request = match waiting {
-                Wait::No => request,
+                Wait::No => request.wait(Duration::ZERO),
                 Wait::AtMost(wait) => request.wait(wait),
                 Wait::Forever => request.wait_forever(),
             };

@@ -42,6 +42,44 @@ async fn once_reports_a_completed_run_and_does_not_repeat_it() {
 }
 
 #[tokio::test]
+async fn a_tolerant_once_counts_from_its_first_request_even_if_it_changes_its_limit() {
+    let pause = Duration::from_millis(100);
+    for (line, end) in [("lock", " -- true"), ("acquire", "")] {
+        for strict in ["", " --strict"] {
+            let fake = Fake::start(move |seen| match seen.body["limit"].as_u64() {
+                Some(5) => {
+                    Reply::Body(409, json!({"code": "limit_conflict", "limit": 8}).to_string()).later(pause)
+                }
+                _ => agree(seen, 30_000),
+            })
+            .await;
+            let mut command = holdfast(&fake.url());
+            command.args(format!("{line} db --once 1h --limit 5 --any-limit{strict}{end}").split(' '));
+            assert!(run(command).await.status.success());
+            let elapsed = fake.seen("acquire").last().unwrap().elapsed_ms.map(Duration::from_millis);
+            assert_eq!(
+                elapsed.map(|span| span >= pause),
+                strict.is_empty().then_some(true),
+                "{line}{strict}"
+            );
+        }
+    }
+}
+
+#[tokio::test]
+async fn once_without_a_wait_does_not_wait_for_a_crashed_holder() {
+    let held = json!({"code": "held", "holder": {"owner": "host-2:17", "fence": 12, "expires_in_ms": 1}});
+    for line in
+        ["lock db --once 1h --no-wait -- true", "lock db --once 1h --wait 0s -- true", "acquire db --once 1h"]
+    {
+        let fake = Fake::replying([Reply::Body(409, held.to_string())]).await;
+        let mut command = holdfast(&fake.url());
+        command.args(line.split(' '));
+        assert_eq!((run(command).await.status.code(), fake.seen("acquire").len()), (Some(75), 1), "{line}");
+    }
+}
+
+#[tokio::test]
 async fn quiet_hides_a_skip_unless_it_lasts_longer_than_the_interval() {
     let fake = done_already().await;
     for (interval, is_reported) in [("10m", true), ("59m", true), ("1h", false), ("24h", false)] {

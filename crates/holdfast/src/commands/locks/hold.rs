@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::builder::FalseyValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args};
-use holdfast_api::{ErrorCode, HeldBy, Token};
+use holdfast_api::{ErrorCode, Token};
 use holdfast_client::{Acquire, CallError, Refusal};
 use serde_json::{Map, Value};
 
@@ -83,8 +83,7 @@ pub(crate) struct ReleaseArgs {
 
 pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let is_token_inherited = is_token_inherited(matches);
-    let any_limit = args.share.any_limit;
-    let mut acquire = Acquire {
+    let acquire = Acquire {
         owner: given(args.owner),
         token: own_token(args.token, matches)?,
         ttl: args.ttl,
@@ -94,22 +93,10 @@ pub(crate) fn acquire(args: AcquireArgs, matches: Option<&ArgMatches>) -> Result
         session: session::named(args.session, args.session_token)?,
         options: args.hold_options.options(),
         strict: args.hold_options.strict,
+        any_limit: args.share.any_limit,
     };
     let client = client(&args.client)?;
-    let acquired = async {
-        loop {
-            let acquired = client.acquire(&args.name, &acquire).await;
-            let share = match &acquired {
-                Err(CallError::Refused(refusal)) if any_limit => acquire.share.under_limit_in_force(refusal),
-                _ => None,
-            };
-            match share {
-                Some(share) => acquire.share = share,
-                None => return acquired,
-            }
-        }
-    };
-    let result = call(acquired, &args.output, print::grant)?;
+    let result = call(client.acquire(&args.name, &acquire), &args.output, print::grant)?;
     result.map_err(|error| not_acquired(&args.name, &error, is_token_inherited))
 }
 
@@ -130,8 +117,8 @@ pub(crate) fn own_token(
 fn not_acquired(name: &str, error: &CallError, is_token_inherited: bool) -> Failure {
     let mut failure = Failure::of_call(error);
     let CallError::Refused(refusal) = error else { return failure };
-    if let Some(holder) = refusal.field::<HeldBy>("holder") {
-        let (held_by, left) = (print::held_by(&holder), duration::text(holder.expires_in_ms));
+    if let Some(holder) = &refusal.holder {
+        let (held_by, left) = (print::held_by(holder), duration::text(holder.expires_in_ms));
         failure.message = match refusal.code {
             _ if holder.fence == 0 => format!(
                 "{name:?} is in use as a Redis key, such as a counter. Delete it through the Redis port, or use another name"

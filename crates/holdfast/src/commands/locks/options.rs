@@ -89,11 +89,12 @@ pub(crate) struct HoldOptionArgs {
     /// Expire the hold this long after the grant, even if it is renewed, 100ms to 366d
     #[arg(long, env = "HOLDFAST_MAX_HOLD", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) max_hold: Option<Duration>,
-    /// Allow only one completed run per interval, 1ms to 366d. The interval starts when that run acquires the lock, and is
-    /// shortened like --min-hold
+    /// Allow only one completed run per interval, 1ms to 366d. The interval begins with its first call, even if that attempt
+    /// fails, and is shortened like --min-hold
     #[arg(long, env = "HOLDFAST_ONCE", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) once: Option<Duration>,
-    /// Do not shorten --once and --min-hold. Choose it for callers without a common schedule, not for cron
+    /// Do not shorten --once and --min-hold, and count --once from the grant. Choose it for callers without a common
+    /// schedule, not for cron
     #[arg(long, env = "HOLDFAST_STRICT", value_parser = FalseyValueParser::new())]
     pub(crate) strict: bool,
 }
