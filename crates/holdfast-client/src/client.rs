@@ -12,7 +12,7 @@ use reqwest::Response;
 use serde::de::DeserializeOwned;
 use tokio::sync::{AcquireError, SemaphorePermit};
 
-use crate::http::address::Addresses;
+use crate::http::address::{Addresses, Secrets};
 use crate::http::classify::Failure;
 use crate::http::credentials::{ApiKey, Credentials};
 use crate::http::endpoint::{EndpointError, Endpoints};
@@ -76,7 +76,8 @@ impl ClientBuilder {
     /// The base URLs of the nodes, such as `https://n1:7101`. Any node can handle any request, so list several for failover.
     /// A user name and a password in a URL are ignored. A string may list several endpoints, separated by commas or white space.
     ///
-    /// `HOST:PORT` uses TLS if the client has certificates, or if any endpoint has `https://` or is `HOST:443`.
+    /// `HOST:PORT` uses TLS if the client has certificates, or if any endpoint has `https://` or is `HOST:443`. With an API
+    /// key, it also does unless the host is `localhost` or a loopback address.
     #[must_use]
     pub fn endpoints<S: Into<String>>(self, endpoints: impl IntoIterator<Item = S>) -> Self {
         Self { endpoints: Addresses::parse(endpoints), ..self }
@@ -131,13 +132,13 @@ impl ClientBuilder {
     /// Checks the endpoints. It does not connect yet.
     pub fn build(self) -> Result<Client, EndpointError> {
         let Self { credentials, clock, timeout, long_poll, default_owner, .. } = self;
-        let endpoints = Endpoints::new(self.endpoints?.into_urls(credentials.certificates.is_some()))?;
+        let endpoints = Endpoints::new(self.endpoints?.into_urls(Secrets::of(&credentials)))?;
         let tls = match (&credentials.certificates, endpoints.first_https()) {
             // Enable TLS even without an https:// endpoint, because `member_metrics` may read advertised HTTPS URLs.
             (Some(certificates), _) => Tls::Directory(certificates.clone()),
             (None, Some(url)) => Tls::Fixed(Box::new(credentials.tls_config().map_err(|error| {
                 let why =
-                    format!("no trusted CA was found ({error}): specify a directory with ca.crt (--certs, HOLDFAST_CERTS)");
+                    format!("no trusted CA was found ({error}): specify a directory with ca.crt (--certs, HOLDFAST_CERTS), or use http:// for a node without TLS");
                 EndpointError::malformed(url, why)
             })?)),
             (None, None) => Tls::None,

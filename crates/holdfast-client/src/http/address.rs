@@ -1,13 +1,14 @@
 //! Parses the list of endpoints that a user has configured.
 
-use reqwest::Url;
+use url::{Host, Url};
 
+use super::credentials::Credentials;
 use super::endpoint::EndpointError;
 
 const HTTPS_PORT: u16 = 443;
 const PEER_ADDRESS: &str = "ID=HOST:PORT is a peer address, and clients need the client port";
 
-/// Valid endpoints, without user names and passwords. The scheme of `HOST:PORT` depends on the certificates, which a builder
+/// Valid endpoints, without user names and passwords. The scheme of `HOST:PORT` depends on the credentials, which a builder
 /// may get later.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Addresses(Vec<Address>);
@@ -16,6 +17,25 @@ pub(crate) struct Addresses(Vec<Address>);
 enum Address {
     Url(Url),
     WithoutScheme { http: Url, https: Url },
+}
+
+/// The credentials that decide the scheme of `HOST:PORT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Secrets {
+    None,
+    /// An API key or an identity token, without certificates.
+    Key,
+    Certificates,
+}
+
+impl Secrets {
+    pub(crate) fn of(credentials: &Credentials) -> Self {
+        match (&credentials.certificates, &credentials.api_key) {
+            (Some(_), _) => Self::Certificates,
+            (None, Some(_)) => Self::Key,
+            (None, None) => Self::None,
+        }
+    }
 }
 
 impl Addresses {
@@ -30,12 +50,16 @@ impl Addresses {
         texts.map(parse).collect::<Result<_, _>>().map(Self)
     }
 
-    /// The base URLs. `HOST:PORT` uses TLS if anything else does, so a missing scheme never exposes a key or a token.
-    pub(crate) fn into_urls(self, has_certificates: bool) -> Vec<Url> {
-        let uses_tls = has_certificates || self.0.iter().any(Address::implies_tls);
+    /// The base URLs. `HOST:PORT` uses TLS if anything else does, or if a key would leave this machine in the clear.
+    pub(crate) fn into_urls(self, secrets: Secrets) -> Vec<Url> {
+        let uses_tls = secrets == Secrets::Certificates || self.0.iter().any(Address::implies_tls);
         let choose = |address| match address {
             Address::Url(url) => url,
-            Address::WithoutScheme { https, .. } if uses_tls => https,
+            Address::WithoutScheme { https, .. }
+                if uses_tls || (secrets == Secrets::Key && !is_loopback(&https)) =>
+            {
+                https
+            }
             Address::WithoutScheme { http, .. } => http,
         };
         self.0.into_iter().map(choose).collect()
@@ -79,6 +103,15 @@ impl Address {
     }
 }
 
+fn is_loopback(url: &Url) -> bool {
+    match url.host() {
+        Some(Host::Ipv4(ip)) => ip.is_loopback(),
+        Some(Host::Ipv6(ip)) => ip.to_canonical().is_loopback(),
+        Some(Host::Domain(name)) => name == "localhost",
+        None => false,
+    }
+}
+
 /// Whether the text starts with `ID=`, like an entry of `--initial-cluster`, possibly after a scheme.
 fn has_node_id(text: &str) -> bool {
     let text = text.strip_prefix("http://").or(text.strip_prefix("https://")).unwrap_or(text);
@@ -118,24 +151,44 @@ fn base_url(text: &str) -> Result<Url, String> {
 mod tests {
     use super::*;
 
-    fn urls(list: &str, has_certificates: bool) -> String {
-        let urls = Addresses::parse([list]).unwrap().into_urls(has_certificates);
+    fn urls(list: &str, secrets: Secrets) -> String {
+        let urls = Addresses::parse([list]).unwrap().into_urls(secrets);
         urls.iter().map(Url::as_str).collect::<Vec<_>>().join(" ")
     }
 
     #[test]
     fn pasted_addresses_are_accepted() {
-        assert_eq!(urls(" a:1, HTTP://b:2/\n[::1]:3,", false), "http://a:1/ http://b:2/ http://[::1]:3/");
-        assert_eq!(urls("me:secret@proxy:80/locks", false), "http://proxy/locks");
-        assert_eq!(urls("http://me:se,cr et@a:1", false), "http://a:1/");
-        assert_eq!(urls("http://me:secret@a:1/,b:2", false), "http://a:1/ http://b:2/");
+        assert_eq!(
+            urls(" a:1, HTTP://b:2/\n[::1]:3,", Secrets::None),
+            "http://a:1/ http://b:2/ http://[::1]:3/"
+        );
+        assert_eq!(urls("me:secret@proxy:80/locks", Secrets::None), "http://proxy/locks");
+        assert_eq!(urls("http://me:se,cr et@a:1", Secrets::None), "http://a:1/");
+        assert_eq!(urls("http://me:secret@a:1/,b:2", Secrets::None), "http://a:1/ http://b:2/");
     }
 
     #[test]
     fn an_address_without_a_scheme_uses_tls_if_other_settings_imply_it() {
-        assert_eq!(urls("a:1,b:80,http://c:3", true), "https://a:1/ https://b:80/ http://c:3/");
-        assert_eq!(urls("a:1,https://b:2", false), "https://a:1/ https://b:2/");
-        assert_eq!(urls("a:443", false), "https://a/");
+        assert_eq!(
+            urls("a:1,b:80,http://c:3", Secrets::Certificates),
+            "https://a:1/ https://b:80/ http://c:3/"
+        );
+        assert_eq!(urls("a:1,https://b:2", Secrets::None), "https://a:1/ https://b:2/");
+        assert_eq!(urls("a:443", Secrets::None), "https://a/");
+    }
+
+    #[test]
+    fn a_key_leaves_this_machine_in_the_clear_only_with_an_explicit_scheme() {
+        for host in ["a", "10.0.0.1", "[fd00::1]", "localhost.example", "127.0.0.1.example"] {
+            assert_eq!(urls(&format!("{host}:1"), Secrets::Key), format!("https://{host}:1/"));
+        }
+        for host in ["LocalHost", "127.0.0.1", "127.8.9.1", "[::1]", "[::ffff:127.0.0.1]"] {
+            assert!(urls(&format!("{host}:1"), Secrets::Key).starts_with("http://"), "{host}");
+        }
+        assert_eq!(
+            urls("a:1,localhost:2,http://c:3", Secrets::Key),
+            "https://a:1/ http://localhost:2/ http://c:3/"
+        );
     }
 
     #[test]

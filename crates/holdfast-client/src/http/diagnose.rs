@@ -16,7 +16,7 @@ pub(super) fn describe(error: &reqwest::Error) -> String {
     if has_cause("invalid HTTP") {
         "the response is not HTTP".into()
     } else if is_closed && error.is_connect() {
-        "the connection was closed or reset during the handshake".into()
+        "the connection was closed or reset during the handshake; use http:// if the node has no TLS".into()
     } else if is_closed {
         "the connection was closed or reset before a complete response".into()
     } else if error.is_connect() && error.is_timeout() {
@@ -33,7 +33,8 @@ pub(super) fn explain_without_certificates(error: &reqwest::Error) -> Option<Str
     match causes(error).find_map(|cause| cause.downcast_ref()) {
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer)) => Some(
             "cannot verify the server's certificate: no certificate directory is configured, and the system does not trust \
-             its issuer. Pass --certs DIR or set HOLDFAST_CERTS to a directory with the cluster's ca.crt"
+             its issuer. Pass --certs DIR or set HOLDFAST_CERTS to a directory with the cluster's ca.crt. If the node \
+             also accepts requests without TLS, you can write the endpoint as http://HOST:PORT"
                 .into(),
         ),
         _ => holdfast_tls::explain(error),

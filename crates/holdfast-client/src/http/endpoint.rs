@@ -149,10 +149,10 @@ impl Endpoints {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http::address::Addresses;
+    use crate::http::address::{Addresses, Secrets};
 
     fn parse(texts: &[&str]) -> Result<Endpoints, EndpointError> {
-        Endpoints::new(Addresses::parse(texts.iter().copied())?.into_urls(false))
+        Endpoints::new(Addresses::parse(texts.iter().copied())?.into_urls(Secrets::None))
     }
 
     #[test]

@@ -26,7 +26,8 @@ pub(crate) struct ClientArgs {
 /// The nodes and the credentials for them.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ConnectionArgs {
-    /// The nodes as URLs or HOST:PORT, separated by commas; with --certs, HOST:PORT and the default use https://
+    /// The nodes as URLs or HOST:PORT, separated by commas; with --certs, HOST:PORT and the default use https://.
+    /// With an API key, HOST:PORT does too unless it is on loopback
     #[arg(
         long,
         env = "HOLDFAST_ENDPOINTS",

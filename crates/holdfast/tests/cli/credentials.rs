@@ -54,6 +54,20 @@ async fn every_command_gives_77_for_a_missing_permission_or_a_bad_certificate() 
 }
 
 #[tokio::test]
+async fn no_command_sends_a_key_in_the_clear_to_an_address_without_a_scheme() {
+    let (fake, notes) = (agreeing(30_000).await, Notes::new());
+    // Linux connects 0.0.0.0 to this machine, although it is not a loopback address.
+    let endpoint = fake.url().replace("http://127.0.0.1", "0.0.0.0");
+    for line in COMMANDS {
+        let mut command = holdfast(&endpoint);
+        command.args(notes.script(line).split(' ')).env("HOLDFAST_API_KEY", "hfk_secret");
+        let output = run(command).await;
+        assert!(!output.status.success() && stderr(&output).contains("http://"), "{line}: {output:?}");
+    }
+    assert!(fake.all().is_empty(), "{:?}", fake.all());
+}
+
+#[tokio::test]
 async fn the_load_generators_use_the_credentials_on_their_own_connections() {
     let pki = Pki::new();
     for line in &COMMANDS[7..] {
