@@ -23,7 +23,7 @@ use crate::http::retry::{Retries, RetryPolicy};
 use crate::http::route::Route;
 use crate::http::transport::{Tls, Transport, number_header, read_body, within};
 use crate::model::error::{CallError, Unanswered};
-use crate::model::outer_holds::outer_holds;
+use crate::model::outer_holds::{HOLDS_VARIABLE, outer_holds};
 use crate::model::owner::DefaultOwner;
 use crate::model::response::Answer;
 use crate::time::clock::{Clock, Moment};
@@ -144,7 +144,9 @@ impl ClientBuilder {
             (None, None) => Tls::None,
         };
         let (transport, api_key) = (Transport::new(tls, endpoints.connect_timeout()), credentials.api_key);
-        let outer_holds = self.outer_holds.unwrap_or_else(|| outer_holds(|name| std::env::var(name).ok()));
+        let outer_holds = self
+            .outer_holds
+            .unwrap_or_else(|| outer_holds(&std::env::var(HOLDS_VARIABLE).unwrap_or_default()));
         let limits = Limits::of_this_process();
         let shared = Shared {
             endpoints,

@@ -52,8 +52,7 @@ impl Client {
         Watch::new(self, ("prefix", prefix.into()), since)
     }
 
-    /// Like [`Client::watch`] for a single lock, so it only needs permission to read that lock. Version 0.1 does not
-    /// support it.
+    /// Like [`Client::watch`] for a single lock, so it only needs permission to read that lock.
     pub fn watch_lock(&self, name: impl Into<String>, since: Option<u64>) -> Watch {
         Watch::new(self, ("name", name.into()), since)
     }

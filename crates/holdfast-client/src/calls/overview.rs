@@ -1,4 +1,4 @@
-//! Searches, counts and rankings over all locks. They need nodes of version 0.3.
+//! Searches, counts and rankings over all locks.
 
 use holdfast_api::{LockList, NodeList, Overview, OwnerHolds};
 

@@ -1,20 +1,13 @@
-//! The environment variables through which `holdfast lock` tells its child process which locks it holds.
+//! The environment variable through which `holdfast lock` tells its child process which locks it holds.
 
 use holdfast_api::Fenced;
 
 /// The variable that lists the holds of all enclosing `holdfast lock` commands, innermost first. Each line is `FENCE NAME`.
 pub const HOLDS_VARIABLE: &str = "HOLDFAST_HOLDS";
 
-/// Reads the holds from the environment. Version 0.1 of `holdfast lock` sets only `HOLDFAST_LOCK` and `HOLDFAST_FENCE`.
-pub(crate) fn outer_holds(variable: impl Fn(&str) -> Option<String>) -> Vec<Fenced> {
-    let listed = variable(HOLDS_VARIABLE).unwrap_or_default();
-    let mut holds: Vec<_> = listed.lines().filter_map(|line| hold(line.split_once(' ')?)).collect();
-    let own = variable("HOLDFAST_FENCE").zip(variable("HOLDFAST_LOCK"));
-    match own.and_then(|(fence, name)| hold((&fence, &name))) {
-        Some(own) if !holds.contains(&own) => holds.push(own),
-        _ => {}
-    }
-    holds
+/// Parses the value of [`HOLDS_VARIABLE`].
+pub(crate) fn outer_holds(text: &str) -> Vec<Fenced> {
+    text.lines().filter_map(|line| hold(line.split_once(' ')?)).collect()
 }
 
 fn hold((fence, name): (&str, &str)) -> Option<Fenced> {
@@ -38,20 +31,7 @@ mod tests {
     #[test]
     fn a_child_reads_the_holds_that_its_parent_lists() {
         let (own, outer) = ([fenced("a b", 9), fenced("c", 10)], [fenced("d", 7)]);
-        let text = holds_text(&own, &outer);
-        let read = outer_holds(|name| (name == HOLDS_VARIABLE).then(|| text.clone()));
+        let read = outer_holds(&holds_text(&own, &outer));
         assert_eq!(read, [fenced("a b", 9), fenced("c", 10), fenced("d", 7)]);
-    }
-
-    #[test]
-    fn outer_holds_fall_back_to_the_parents_lock_and_fence_variables() {
-        let own = [("HOLDFAST_LOCK", "a"), ("HOLDFAST_FENCE", "7")];
-        let read = |own: &[(&str, &str)]| {
-            let own = own.to_vec();
-            outer_holds(|name| own.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).into()))
-        };
-        assert_eq!(read(&own), [fenced("a", 7)]);
-        assert_eq!(read(&[("HOLDFAST_LOCK", "a"), ("HOLDFAST_FENCE", "")]), []);
-        assert_eq!(read(&[]), []);
     }
 }

@@ -99,15 +99,3 @@ async fn an_unknown_path_is_blamed_on_the_endpoint_and_not_on_the_locks_name() {
     assert_eq!(output.status.code(), Some(1), "{message}");
     assert!(message.contains("health port") && !message.contains("%2F"), "{message}");
 }
-
-#[tokio::test]
-async fn a_node_that_cannot_clear_runs_is_reported_as_too_old() {
-    let body = r#"{"code":"not_found","detail":"There is nothing at this path."}"#;
-    let fake = Fake::start(move |_| Reply::Body(404, body.into())).await;
-    for line in ["runs", "clear-run a --fence 1 --reason x", "clear-run --prefix a --reason x"] {
-        let mut command = holdfast(&fake.url());
-        command.args(line.split(' '));
-        let output = run(command).await;
-        assert!(output.status.code() == Some(1) && stderr(&output).contains("0.8.0 or later"), "{output:?}");
-    }
-}

@@ -128,7 +128,7 @@ fn status(args: StatusArgs) -> Result<(), Failure> {
 }
 
 fn readiness_result(cluster: &Cluster) -> Result<(), Failure> {
-    // An older node lists no unready members.
+    // A rolling upgrade also asks older nodes, which list no unready members.
     let all_respond = cluster.members.iter().all(|member| member.applied_index.is_some());
     if all_respond && cluster.unready_ids.is_empty() {
         return Ok(());

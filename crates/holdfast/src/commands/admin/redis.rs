@@ -196,11 +196,8 @@ fn summary(result: &RedisSwitched, store: &str) -> String {
     )
 }
 
-/// How many keys are written. An older node sends no groups.
+/// How many keys are written.
 fn moved(result: &RedisSwitched) -> u64 {
-    if result.groups.is_empty() {
-        return result.keys;
-    }
     let written =
         result.groups.iter().filter(|group| matches!(group.action.as_str(), "copy" | "create" | "overwrite"));
     written.map(|group| group.count).sum()

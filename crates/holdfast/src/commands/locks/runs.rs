@@ -4,9 +4,7 @@ mod summary;
 
 use clap::builder::{FalseyValueParser, NonEmptyStringValueParser};
 use clap::{ArgGroup, Args};
-use holdfast_api::{
-    ClearRunsRequest, CompletedRun, ErrorCode, LIST_LIMIT_MAX, RunCleared, RunList, RunsCleared,
-};
+use holdfast_api::{ClearRunsRequest, CompletedRun, LIST_LIMIT_MAX, RunCleared, RunList, RunsCleared};
 use holdfast_client::{Answer, CallError, Client, Consistency};
 use holdfast_core::covers_owner;
 use serde_json::json;
@@ -17,9 +15,6 @@ use crate::api::{self, ClientArgs, OutputArgs, client};
 use crate::output::exit::{Failure, LOST, UNREACHABLE};
 use crate::output::{self, outage};
 use crate::process::runtime;
-
-const UNSUPPORTED: &str = "the endpoint cannot list or clear completed runs (not_found). This needs Holdfast 0.8.0 or later, \
-    so upgrade all nodes first. If they are up to date, check that --endpoints (HOLDFAST_ENDPOINTS) has their client port";
 
 #[derive(Debug, Args)]
 pub(crate) struct RunsArgs {
@@ -110,7 +105,7 @@ fn clear_one(args: &ClearRunArgs, name: &str, by: &str, reason: &str) -> Result<
         format!("cleared the completed run of {} with fence {}; the job can run again", run.name, run.fence)
     };
     api::call(client.clear_run(name, fence, Some(by), reason), &args.output, text)?
-        .map_err(|error| failure(&error))
+        .map_err(|error| Failure::of_call(&error))
 }
 
 /// Looks the run up with `why`, because a list would need permission for the whole prefix.
@@ -163,7 +158,8 @@ fn summarize(args: &ClientArgs, prefix: &str, owner: Option<&str>) -> Result<Sum
     let (mut summary, mut after) = (Summary::under(prefix), None);
     let is_selected = |run: &CompletedRun| owner.is_none_or(|owner| covers_owner(owner, &run.owner));
     loop {
-        let list = runtime.block_on(page(&client, prefix, after)).map_err(|error| failure(&error))?.value;
+        let list =
+            runtime.block_on(page(&client, prefix, after)).map_err(|error| Failure::of_call(&error))?.value;
         list.runs.into_iter().filter(is_selected).for_each(|run| summary.add(run));
         after = list.next;
         if after.is_none() {
@@ -181,22 +177,13 @@ async fn page(client: &Client, prefix: &str, after: Option<String>) -> Result<An
 fn interrupted(error: &CallError, cleared: u64) -> Failure {
     let progress = format!("Earlier steps cleared {}; run the command again for the rest", count(cleared));
     match error {
-        _ if cleared == 0 => failure(error),
+        _ if cleared == 0 => Failure::of_call(error),
         CallError::Unanswered(unanswered) => {
             Failure::new(UNREACHABLE, outage::with_effect(unanswered, &progress, None))
         }
         _ => {
-            let Failure { status, message } = failure(error);
+            let Failure { status, message } = Failure::of_call(error);
             Failure::new(status, format!("{message}. {progress}"))
         }
-    }
-}
-
-fn failure(error: &CallError) -> Failure {
-    match error {
-        CallError::Refused(refusal) if refusal.code == Some(ErrorCode::NotFound) => {
-            Failure::other(UNSUPPORTED)
-        }
-        _ => Failure::of_call(error),
     }
 }

@@ -46,11 +46,7 @@ async fn follow(mut watch: Watch, is_json: bool) -> Result<(), Failure> {
             (WatchItem::Reset(reset), true) => {
                 serde_json::to_string(reset).expect("a reset has text keys only")
             }
-            (WatchItem::Event { kind, json, .. }, false) => event_line(
-                kind,
-                &serde_json::from_slice(json)
-                    .map_err(|error| Failure::other(format!("unexpected event: {error}")))?,
-            ),
+            (WatchItem::Event { kind, event, .. }, false) => event_line(kind, event),
             (WatchItem::Reset(reset), false) => {
                 format!("{}  reset: {}. Read the current state again", reset.seq, reset.reason)
             }

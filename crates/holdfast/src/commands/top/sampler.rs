@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use holdfast_api::{Cluster, LockEvent, Overview};
-use holdfast_client::{CallError, Client, Consistency, WatchItem};
+use holdfast_client::{Client, Consistency, WatchItem};
 use tokio::sync::mpsc;
 
 use super::metrics::Metrics;
@@ -67,13 +67,8 @@ impl Sampler {
         };
         let mut query = self.filter.query();
         query.extend([("order", Some(order.into())), ("limit", Some(PAGE_LEN.to_string()))]);
-        match self.source.client().read("/v1/overview", &query, consistency).await {
-            Ok(response) => Ok(response.value),
-            Err(CallError::Refused(refusal)) if refusal.status == 404 => {
-                Err("this node is older than 0.3 and cannot rank locks; use `holdfast list`".into())
-            }
-            Err(error) => Err(error.to_string()),
-        }
+        let response = self.source.client().read("/v1/overview", &query, consistency).await;
+        response.map(|response| response.value).map_err(|error| error.to_string())
     }
 }
 
@@ -89,9 +84,8 @@ async fn forward(client: Client, prefix: String, sender: &mpsc::Sender<(String, 
     let mut watch = client.watch(prefix, None);
     while !sender.is_closed() {
         match watch.next().await {
-            Ok(WatchItem::Event { kind, json, .. }) => {
-                let Ok(event) = serde_json::from_slice(&json) else { continue };
-                if sender.send((kind, event)).await.is_err() {
+            Ok(WatchItem::Event { kind, event, .. }) => {
+                if sender.send((kind, *event)).await.is_err() {
                     return;
                 }
             }
