@@ -128,9 +128,11 @@ impl Fetcher {
                 .map_err(|error| error.to_string())?,
         };
         let token = match &config.token {
-            Some(path) => Some(
-                String::from_utf8_lossy(&read(path).await?).trim_start_matches('\u{feff}').trim().to_owned(),
-            ),
+            Some(path) => {
+                let text = String::from_utf8(read(path).await?)
+                    .map_err(|_| format!("{} is not UTF-8. Save it as UTF-8", path.display()))?;
+                Some(text.trim_start_matches('\u{feff}').trim().to_owned())
+            }
             None => None,
         };
         let mut connector = HttpConnector::new_with_resolver(Resolver);

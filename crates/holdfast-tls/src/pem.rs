@@ -1,6 +1,8 @@
 //! Finds the blocks of a PEM file, however it was joined, indented or saved.
 //!
-//! The parsers of TLS libraries look for markers at the start of a line, and silently skip a block whose marker is elsewhere.
+//! The parsers of TLS libraries look for markers at the start of a line, and silently skip a block whose marker is elsewhere:
+//! after a byte order mark, after a missing newline, or in appended UTF-16. That could hide a revocation list, so this module
+//! cannot be replaced by one of them.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

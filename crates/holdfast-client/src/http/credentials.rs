@@ -98,7 +98,10 @@ impl ApiKey {
         let mut bytes = Vec::new();
         let name = path.to_string_lossy();
         match File::open(path).and_then(|file| file.take(2 * KEY_LEN_MAX as u64).read_to_end(&mut bytes)) {
-            Ok(_) => Self::parse(&String::from_utf8_lossy(&bytes), &name),
+            Ok(_) => match str::from_utf8(&bytes) {
+                Ok(text) => Self::parse(text, &name),
+                Err(_) => Err(CredentialsError(format!("the API key file {name} is not UTF-8. Save it as UTF-8"))),
+            },
             Err(_) if name.contains("hfk_") || is_identity_token(&name) => Err(CredentialsError(
                 "the name of the API key file looks like a key. Put the key into a file, or into HOLDFAST_API_KEY".into(),
             )),
@@ -130,7 +133,6 @@ impl ApiKey {
         let key = text.trim_start_matches('\u{feff}').trim();
         let problem = match key {
             "" => "it is empty",
-            _ if key.contains('\0') => "it is binary or UTF-16, not UTF-8",
             _ if key.starts_with("sha256:") => "it is the hash of a key, which belongs in the access policy",
             _ if !key.starts_with("hfk_") && !is_identity_token(key) => "it does not begin with hfk_",
             _ if key.len() > KEY_LEN_MAX || !key.bytes().all(|byte| byte.is_ascii_graphic()) => {

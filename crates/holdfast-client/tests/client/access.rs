@@ -93,17 +93,23 @@ async fn a_holder_renews_with_a_replaced_key_file() {
 
 #[test]
 fn a_malformed_api_key_is_explained_without_revealing_it() {
-    for (text, cause) in [
-        ("\n", "empty"),
-        ("secret", "begin"),
-        ("sha256:secret", "hash"),
-        ("hfk_secret\nx", "extra text"),
-        ("h\0f\0", "UTF-16"),
-    ] {
+    for (text, cause) in
+        [("\n", "empty"), ("secret", "begin"), ("sha256:secret", "hash"), ("hfk_secret\nx", "extra text")]
+    {
         let error = ApiKey::new(text).unwrap_err().to_string();
         assert!(error.contains(cause) && !error.contains("secret"), "{error}");
     }
     assert!(!ApiKey::from_file("hfk_secret".as_ref()).unwrap_err().to_string().contains("secret"));
+}
+
+#[test]
+fn a_key_file_must_be_utf_8() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "\u{feff}hfk_key\r\n").unwrap();
+    assert_eq!(ApiKey::from_file(file.path()).unwrap().expose(), "hfk_key");
+    std::fs::write(&file, b"\xff\xfeh\0f\0").unwrap();
+    let error = ApiKey::from_file(file.path()).unwrap_err().to_string();
+    assert!(error.ends_with("is not UTF-8. Save it as UTF-8"), "{error}");
 }
 
 #[tokio::test]

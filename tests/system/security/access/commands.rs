@@ -127,7 +127,7 @@ async fn without_tls_a_policy_must_keep_its_author_admin() {
 fn an_invalid_policy_is_explained_without_a_cluster() {
     for (content, cause) in [
         (r"[a]\nhold = 1", "text: line 2: a.hold"),
-        (r"\377\376[\0", "UTF-16"),
+        (r"\377\376[\0", "line 1 is not UTF-8. Save the file as UTF-8"),
         (r"\n# \351", "line 2"),
         (r" \n", "is empty"),
     ] {

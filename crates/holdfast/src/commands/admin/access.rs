@@ -266,9 +266,6 @@ fn lines(changes: &[Change]) -> String {
 fn read(path: &Path) -> Result<(String, Policy), Failure> {
     let wrong = |problem: String| Failure::usage(format!("{}: {problem}", path.display()));
     let bytes = read_limited(path).map_err(|error| wrong(format!("cannot be read: {error}")))?;
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err(wrong("is saved as UTF-16. Save it as UTF-8".into()));
-    }
     // A failed step of a pipeline must not take all permissions away.
     if bytes.trim_ascii().is_empty() {
         return Err(wrong("is empty. To allow nothing, write a policy that has only [anybody]".into()));
