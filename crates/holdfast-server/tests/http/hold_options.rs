@@ -1,6 +1,7 @@
 //! Delay, minimum and maximum hold, and once per period over HTTP.
 
 use serde_json::{Value, json};
+use test_support::{PATIENCE, eventually};
 
 use crate::client::{Reply, Service, call, token};
 
@@ -22,6 +23,10 @@ async fn lock(service: &Service) -> Value {
     service.get("/v1/locks/x").await.ok()
 }
 
+async fn until_lock(service: &Service, what: &str, is_reached: impl Fn(&Value) -> bool) {
+    eventually(PATIENCE, what, async || is_reached(&lock(service).await).then_some(())).await;
+}
+
 fn once() -> Value {
     json!({"once": {"period_ms": PERIOD_MS}})
 }
@@ -30,7 +35,7 @@ fn once() -> Value {
 async fn a_delay_after_a_loss_is_reported_and_ends_in_time() {
     let service = Service::start().await;
     acquire(&service, 'a', json!({"ttl_ms": 100, "delay_ms": 1_500})).await.ok();
-    while lock(&service).await["state"] == "held" {}
+    until_lock(&service, "the expiry", |lock| lock["state"] != "held").await;
     let shown = lock(&service).await;
     let left = shown["delay_ms"].as_u64().unwrap();
     assert!((1..=1_500).contains(&left), "{shown}");
@@ -80,7 +85,7 @@ async fn each_grant_reports_the_rest_of_the_maximum_hold() {
     let grant = service.post("/v1/locks/x/renew", json!({"token": token('a')})).await.ok();
     assert_eq!((&grant["ttl_ms"], &grant["max_left_ms"]), (&json!(30_000), &grant["expires_in_ms"]));
     assert!(lock(&service).await["holders"][0]["max_left_ms"].as_u64().unwrap() <= 1_000);
-    while lock(&service).await["state"] == "held" {}
+    until_lock(&service, "the expiry", |lock| lock["state"] != "held").await;
     service.post("/v1/locks/x/renew", json!({"token": token('a')})).await.problem("lease_expired");
     let plain = acquire(&service, 'b', json!({})).await.ok();
     assert!(
@@ -96,7 +101,7 @@ async fn a_completed_once_run_is_reported_to_new_and_waiting_clients() {
     let waiting = json!({"token": token('b'), "wait_ms": 60_000, "once": {"period_ms": PERIOD_MS}});
     let addr = service.addr().to_owned();
     let waiter = tokio::spawn(async move { call(&addr, "POST", "/v1/locks/x/acquire", Some(waiting)).await });
-    while lock(&service).await["queue_length"] != 1 {}
+    until_lock(&service, "a waiter", |lock| lock["queue_length"] == 1).await;
     let released = release(&service, 'a', json!({"done": true})).await.ok();
     assert_eq!(released, json!({"name": "x", "fence": fence, "released": true, "done": true}));
     for told in [waiter.await.unwrap(), acquire(&service, 'c', once()).await] {
@@ -127,11 +132,11 @@ async fn a_slow_run_is_reported_to_its_standby_and_to_that_standbys_retry() {
     for letter in ['b', 'c'] {
         let (addr, body) = (service.addr().to_owned(), request(letter));
         calls.push(tokio::spawn(async move { call(&addr, "POST", "/v1/locks/x/acquire", Some(body)).await }));
-        while lock(&service).await["queue_length"] != calls.len() {}
+        until_lock(&service, "another waiter", |lock| lock["queue_length"] == calls.len()).await;
     }
     release(&service, 'a', json!({})).await.ok();
     let fence = calls.remove(0).await.unwrap().ok()["fence"].clone();
-    while lock(&service).await["holders"][0]["held_ms"] == 0 {}
+    until_lock(&service, "the end of the period", |lock| lock["holders"][0]["held_ms"] != 0).await;
     release(&service, 'b', json!({"done": true})).await.ok();
     for told in [calls.remove(0).await.unwrap(), service.post("/v1/locks/x/acquire", request('c')).await] {
         let problem = told.problem("already_done");
