@@ -12,6 +12,7 @@ const ONCE: [&str; 4] = ["--once", "1h", "--kill-after", "10m"];
 /// Runs until the note `end` exists.
 const WORK: &str = "echo $$ > @pid; until [ -e @end ]; do sleep 0.02; done";
 const INCOMPLETE: &str = "the run is left incomplete";
+const MAY_REPEAT: &str = "the job may run again";
 
 /// The `done` field of each release.
 fn releases(jobs: &Jobs) -> Vec<bool> {
@@ -111,59 +112,72 @@ async fn releasing_with(reply: Reply, ttl_ms: u64) -> Jobs {
     jobs
 }
 
-/// The cases run concurrently, because most of them have to outlast the 5 s of an ordinary release.
-#[tokio::test]
-async fn a_release_that_completes_a_run_is_retried_until_the_deadline_or_a_signal() {
-    const MAY_REPEAT: &str = "the job may run again";
-    let is_retrying = async |jobs: &Jobs| {
-        until("the notice", || jobs.stderr().contains("retrying").then_some(())).await;
-    };
-    let recovers = async |reply: Reply, loss: Option<&'static str>| {
-        let jobs = releasing_with(reply, 60_000).await;
-        let options = ["--once", "1h", "--quiet", "--timeout", "2s", "--signal-main-only"];
-        let child = jobs.lock(&options, "trap '' HUP; kill -HUP $PPID").spawn().unwrap();
-        is_retrying(&jobs).await;
-        let first = jobs.fake.seen("release")[0].at;
-        until("a late retry", || {
-            (jobs.fake.seen("release").pop().unwrap().at - first).as_secs().checked_sub(6)
-        })
+async fn until_retrying(jobs: &Jobs) {
+    until("the notice", || jobs.stderr().contains("retrying").then_some(())).await;
+}
+
+/// Runs a job whose releases get `reply` for longer than the 5 s of an ordinary release. After that, the cluster accepts
+/// the release, or rejects it with the code `loss`. Returns whether the user was told that the job may run again.
+async fn may_repeat_after_an_outage(reply: Reply, loss: Option<&'static str>) -> bool {
+    let jobs = releasing_with(reply, 60_000).await;
+    let options = ["--once", "1h", "--quiet", "--timeout", "2s", "--signal-main-only"];
+    let child = jobs.lock(&options, "trap '' HUP; kill -HUP $PPID").spawn().unwrap();
+    until_retrying(&jobs).await;
+    let first = jobs.fake.seen("release")[0].at;
+    until("a late retry", || (jobs.fake.seen("release").pop().unwrap().at - first).as_secs().checked_sub(6))
         .await;
-        jobs.fake.now(move |seen| loss.map_or_else(|| agree(seen, 60_000), |code| problem(409, code)));
-        assert_eq!(status(child).await, 0);
-        assert!(
-            !releases(&jobs).contains(&false) && jobs.stderr().contains(MAY_REPEAT) == loss.is_some(),
-            "{}",
-            jobs.stderr()
-        );
-    };
-    let reaches_the_deadline = async |timeout: &str| {
-        let jobs = releasing_with(problem(503, "no_leader"), 4_000).await;
-        let child =
-            jobs.lock(&["--once", "1h", "--ttl", "4s", "--timeout", timeout], "true").spawn().unwrap();
-        assert_eq!(status(child).await, 0);
-        assert!(!releases(&jobs).contains(&false) && jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
-    };
-    let is_signalled = async {
-        let jobs = releasing_with(Reply::Hang, 60_000).await;
-        let child = jobs.lock(&ONCE, "echo $$ > @pid").spawn().unwrap();
-        is_retrying(&jobs).await;
-        assert_eq!(jobs.terminate(child).await, 0);
-        assert!(jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
-    };
-    let has_failed = async {
-        let jobs = releasing_with(Reply::Hang, 60_000).await;
-        assert_eq!(status(jobs.lock(&ONCE, "exit 3").spawn().unwrap()).await, 3);
-        assert!(!jobs.stderr().contains("retrying"), "{}", jobs.stderr());
-    };
-    tokio::join!(
-        recovers(problem(503, "no_leader"), None),
-        recovers(problem(503, "no_leader"), Some("lease_forced")),
-        recovers(Reply::Body(404, "<html>".into()), None),
-        reaches_the_deadline("2s"),
-        reaches_the_deadline("10s"),
-        is_signalled,
-        has_failed,
-    );
+    jobs.fake.now(move |seen| loss.map_or_else(|| agree(seen, 60_000), |code| problem(409, code)));
+    assert_eq!(status(child).await, 0);
+    assert!(!releases(&jobs).contains(&false), "{}", jobs.stderr());
+    jobs.stderr().contains(MAY_REPEAT)
+}
+
+#[tokio::test]
+async fn a_release_that_completes_a_run_is_retried_until_the_cluster_has_a_leader() {
+    assert!(!may_repeat_after_an_outage(problem(503, "no_leader"), None).await);
+}
+
+#[tokio::test]
+async fn a_release_that_completes_a_run_is_retried_after_the_error_page_of_a_proxy() {
+    assert!(!may_repeat_after_an_outage(Reply::Body(404, "<html>".into()), None).await);
+}
+
+#[tokio::test]
+async fn a_loss_during_the_retries_of_a_release_is_reported_and_keeps_the_status() {
+    assert!(may_repeat_after_an_outage(problem(503, "no_leader"), Some("lease_forced")).await);
+}
+
+async fn assert_retries_end_at_the_deadline(timeout: &str) {
+    let jobs = releasing_with(problem(503, "no_leader"), 4_000).await;
+    let child = jobs.lock(&["--once", "1h", "--ttl", "4s", "--timeout", timeout], "true").spawn().unwrap();
+    assert_eq!(status(child).await, 0);
+    assert!(!releases(&jobs).contains(&false) && jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
+}
+
+#[tokio::test]
+async fn the_retries_of_a_release_end_at_the_deadline_if_the_timeout_is_shorter() {
+    assert_retries_end_at_the_deadline("2s").await;
+}
+
+#[tokio::test]
+async fn the_retries_of_a_release_end_at_the_deadline_if_the_timeout_is_longer() {
+    assert_retries_end_at_the_deadline("10s").await;
+}
+
+#[tokio::test]
+async fn a_termination_signal_ends_the_retries_of_a_release() {
+    let jobs = releasing_with(Reply::Hang, 60_000).await;
+    let child = jobs.lock(&ONCE, "echo $$ > @pid").spawn().unwrap();
+    until_retrying(&jobs).await;
+    assert_eq!(jobs.terminate(child).await, 0);
+    assert!(jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
+}
+
+#[tokio::test]
+async fn the_release_after_a_failed_run_is_not_retried() {
+    let jobs = releasing_with(Reply::Hang, 60_000).await;
+    assert_eq!(status(jobs.lock(&ONCE, "exit 3").spawn().unwrap()).await, 3);
+    assert!(!jobs.stderr().contains("retrying"), "{}", jobs.stderr());
 }
 
 #[tokio::test]
