@@ -17,6 +17,7 @@ mod lease;
 mod no_leader;
 mod owner;
 mod release;
+mod release_report;
 mod roles;
 mod signals;
 mod stop_report;
@@ -45,7 +46,8 @@ use self::descendants::{Descendants, OtherChildren};
 use self::job::JobState;
 use self::lease::StopTimes;
 use self::release::Release;
-use self::signals::Signals;
+use self::release_report::ReleaseReport;
+use self::signals::{Signals, signal_status};
 use self::supervision::{Ended, Supervision};
 use self::system::SignalMask;
 use self::terminal::Terminal;
@@ -246,9 +248,8 @@ fn not_acquired(
     match error {
         AcquireError::Stopped => {
             let number = stopped_by.expect("only a signal stops the attempt");
-            let status = u8::try_from(128 + number).expect("signals are small numbers");
             Failure::new(
-                status,
+                signal_status(number),
                 format!("signal {number} interrupted the wait for {name:?}; the command was not run"),
             )
         }
@@ -319,12 +320,11 @@ async fn under_lock(
     is_once: bool,
 ) -> Result<ExitCode, Failure> {
     let ended = supervise(args, client, &guard, signals, mask, other_children).await;
-    let loss = Release::after(ended.as_ref().ok(), is_once).send(client, &mut guard, signals).await;
+    let sent = Release::after(ended.as_ref().ok(), is_once).send(client, &mut guard, signals).await;
+    let report = ReleaseReport::of(&sent);
+    report.messages.iter().for_each(|message| note(message));
     let Ended { status, lost, .. } = ended?;
-    if lost || loss.is_some() {
-        return Ok(ExitCode::from(LOST));
-    }
-    Ok(ExitCode::from(shell_status(status)))
+    Ok(ExitCode::from(if lost { LOST } else { report.status.unwrap_or_else(|| shell_status(status)) }))
 }
 
 /// Starts the command and its watchdog, and waits until nothing is left of the job.
@@ -375,6 +375,8 @@ async fn supervise(
 
 /// The shell's convention: the exit code, or 128 plus the signal number.
 fn shell_status(status: ExitStatus) -> u8 {
-    let number = status.code().unwrap_or_else(|| 128 + status.signal().unwrap_or(0));
-    u8::try_from(number).unwrap_or(u8::MAX)
+    match status.code() {
+        Some(code) => u8::try_from(code).unwrap_or(u8::MAX),
+        None => signal_status(status.signal().unwrap_or(0)),
+    }
 }

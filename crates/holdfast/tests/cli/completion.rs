@@ -20,16 +20,39 @@ fn releases(jobs: &Jobs) -> Vec<bool> {
 }
 
 #[tokio::test]
-async fn a_job_that_exits_with_0_after_a_termination_signal_leaves_the_run_incomplete() {
+async fn a_job_that_exits_with_0_after_a_termination_signal_leaves_the_run_incomplete_and_fails() {
     for number in [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT] {
         let jobs = Jobs::new().await;
         let script = format!("ulimit -c 0; trap 'exit 0' TERM INT HUP QUIT; {WORK}");
         let child = jobs.lock(&["--once", "1h", "--quiet"], &script).spawn().unwrap();
         jobs.notes.pid("pid").await;
         signal(child.id().unwrap(), number);
-        assert_eq!((status(child).await, releases(&jobs)), (0, vec![false]), "{number}");
-        assert!(jobs.stderr().contains(INCOMPLETE), "{}", jobs.stderr());
+        assert_eq!((status(child).await, releases(&jobs)), (128 + number, vec![false]), "{number}");
+        assert!(jobs.stderr().contains(INCOMPLETE) && !jobs.stderr().contains("--done"), "{}", jobs.stderr());
     }
+}
+
+#[tokio::test]
+async fn a_stopped_job_keeps_its_status_if_it_fails_or_has_no_run_to_complete() {
+    for (options, exit) in [(&ONCE[..], 3), (&[], 0)] {
+        let jobs = Jobs::new().await;
+        let child = jobs.lock(options, &format!("trap 'exit {exit}' TERM; {WORK}")).spawn().unwrap();
+        assert_eq!(jobs.terminate(child).await, exit);
+    }
+}
+
+#[tokio::test]
+async fn a_stopped_job_whose_lease_has_expired_does_not_count_as_having_released_its_lock() {
+    let jobs = Jobs::new().await;
+    jobs.fake.now(|seen| match seen.action.as_str() {
+        "attempt" => {
+            Reply::Body(200, json!({"name": "db", "state": "ended", "ending": "expired"}).to_string())
+        }
+        "release" => problem(403, "forbidden"),
+        _ => agree(seen, 60_000),
+    });
+    let child = jobs.lock(&ONCE, &format!("trap 'exit 0' TERM; {WORK}")).spawn().unwrap();
+    assert_eq!(jobs.terminate(child).await, 143);
 }
 
 /// systemd signals all processes of a unit, so the job can exit before `holdfast lock` has handled its own signal.
@@ -46,7 +69,7 @@ async fn a_signal_that_is_pending_at_the_exit_leaves_the_run_incomplete_and_stop
         jobs.write("end", "");
         until_gone(main).await;
         signal(supervisor, libc::SIGCONT);
-        assert_eq!((status(child).await, releases(&jobs)), (0, vec![false]), "{background}");
+        assert_eq!((status(child).await, releases(&jobs)), (143, vec![false]), "{background}");
         until_gone(other).await;
     }
 }
@@ -90,7 +113,7 @@ async fn a_job_that_finishes_despite_the_signal_can_complete_the_run_itself() {
 }
 
 #[tokio::test]
-async fn a_renewal_after_the_end_of_a_job_that_released_its_lock_does_not_change_the_status() {
+async fn a_stopped_job_whose_own_release_cannot_be_looked_up_exits_as_stopped_and_not_as_lost() {
     let (jobs, has_ended) = (Jobs::new().await, AtomicBool::new(false));
     jobs.fake.now(move |seen| match seen.action.as_str() {
         "attempt" => {
@@ -102,7 +125,7 @@ async fn a_renewal_after_the_end_of_a_job_that_released_its_lock_does_not_change
     });
     let script = format!("trap 'echo > @end' TERM; {WORK}; $HOLDFAST release $HOLDFAST_LOCK --done");
     let child = jobs.lock(&[&ONCE[..], &["--ttl", "3s"]].concat(), &script).spawn().unwrap();
-    assert_eq!(jobs.terminate(child).await, 0, "{}", jobs.stderr());
+    assert_eq!(jobs.terminate(child).await, 143, "{}", jobs.stderr());
 }
 
 /// A cluster that grants and renews the lock, but gives this reply to every release.

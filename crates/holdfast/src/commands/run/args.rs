@@ -29,7 +29,8 @@ Exit status: CMD's own (128+n if signal n ended it, 126 if it cannot be run, 127
   76  the lock was lost; CMD was stopped, or not run
   77  access is denied: check the certificate, API key and permissions; CMD was not run
   78  the lock is in use with another --limit, or belongs to another cluster, or the cluster is too old; CMD was not run
-  128+n  signal n was received while waiting for the lock; CMD was not run";
+  128+n  signal n ended the wait for the lock, and CMD was not run; or it interrupted a --once run, although CMD
+      exited with 0";
 
 /// Arguments of `holdfast lock`.
 #[derive(Debug, Args)]

@@ -1,11 +1,10 @@
-//! The release after a job has ended, which also decides whether a `--once` run is complete.
+//! Sends the release after a job has ended, which also decides whether a `--once` run is complete.
 
 use std::ffi::c_int;
 use std::time::Duration;
 
-use holdfast_client::api::AttemptState;
-use holdfast_client::{Client, Guard, LossReason, ReleaseError};
-use tokio::time::{Instant, sleep, timeout};
+use holdfast_client::{Client, Guard, ReleaseError};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::signals::Signals;
 use super::supervision::Ended;
@@ -49,53 +48,31 @@ impl Release {
         }
     }
 
-    /// Releases the lock. Returns the reason if it turns out to be lost.
-    pub(super) async fn send(
-        self,
-        client: &Client,
-        guard: &mut Guard,
-        signals: &mut Signals,
-    ) -> Option<LossReason> {
+    /// Releases the lock.
+    pub(super) async fn send(self, client: &Client, guard: &mut Guard, signals: &mut Signals) -> Sent {
         let (was_held, start) = (guard.is_held(), Instant::now());
-        let released = match self {
-            Self::Plain => timeout(TIMEOUT, guard.release()).await.ok(),
+        let was_released_by_job = matches!(self, Self::Interrupted(_)) && is_released(client, guard).await;
+        let result = match self {
+            Self::Plain | Self::Interrupted(_) => timeout_at(start + TIMEOUT, guard.release()).await.ok(),
             Self::Late => timeout(LATE_TIMEOUT, guard.release()).await.ok(),
-            Self::Interrupted(signal) => timeout(TIMEOUT, leave_incomplete(client, guard, signal)).await.ok(),
             Self::Done => complete(client, guard, signals).await,
         };
-        let problem = match released {
-            Some(Ok(())) => return None,
-            // The job has released the lock itself, and a renewal found that out after the job had ended.
-            Some(Err(ReleaseError::Lost(LossReason::Released))) if was_held => return None,
-            // The command ended in time, so a late release only matters if it had a run to complete.
-            Some(Err(ReleaseError::Lost(LossReason::Deadline | LossReason::MaxHold))) => match self {
-                Self::Done => "the release was not confirmed before the end of the lease".into(),
-                Self::Plain | Self::Late | Self::Interrupted(_) => return None,
-            },
-            // A lease that was valid at the job's end has expired since. Any other loss may have happened during the retries.
-            Some(Err(ReleaseError::Lost(reason)))
-                if self == Self::Done
-                    && was_held
-                    && (reason == LossReason::Expired || start.elapsed() > TIMEOUT) =>
-            {
-                format!("the lock was lost before the release was confirmed ({reason})")
-            }
-            Some(Err(ReleaseError::Lost(reason))) => {
-                if was_held {
-                    note(&format!("the lock was lost while the command ran ({reason})"));
-                }
-                return Some(reason);
-            }
-            Some(Err(error)) => format!("{error}; the lock stays held until its lease expires"),
-            None => {
-                "the release was not confirmed in time; the lock may stay held until its lease expires".into()
-            }
-        };
-        let effect =
-            if self == Self::Done { ". The command succeeded, but the job may run again" } else { "" };
-        note(&format!("{problem}{effect}"));
-        None
+        Sent { release: self, result, was_held, was_slow: start.elapsed() > TIMEOUT, was_released_by_job }
     }
+}
+
+/// What happened when a release was sent.
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) release: Release,
+    /// `None` if a request was still in flight when the time was up.
+    pub(super) result: Option<Result<(), ReleaseError>>,
+    /// The lease was still valid at the job's end.
+    pub(super) was_held: bool,
+    /// The retries took longer than an ordinary release may.
+    pub(super) was_slow: bool,
+    /// The job had released the lock itself. This is only looked up for [`Release::Interrupted`].
+    pub(super) was_released_by_job: bool,
 }
 
 /// Completes the run, and retries for as long as the lease lasts. Returns `None` if it gives up during a request.
@@ -144,15 +121,8 @@ async fn retry_release_done(guard: &mut Guard) -> Result<(), ReleaseError> {
     }
 }
 
-/// Releases the lock without completing the run. It says so, unless the job has already released the lock itself.
-async fn leave_incomplete(client: &Client, guard: &mut Guard, signal: c_int) -> Result<(), ReleaseError> {
+/// Whether the cluster confirms that the lock has already been released with its token.
+async fn is_released(client: &Client, guard: &Guard) -> bool {
     let attempt = timeout(LOOK_UP_TIMEOUT, client.look_up(guard.name(), guard.token())).await;
-    if !matches!(attempt, Ok(Ok(attempt)) if attempt.state == AttemptState::Ended) {
-        note(&format!(
-            "signal {signal} arrived before the command exited, so the run is left incomplete and the job may run again. \
-             A job that finishes despite the signal can end with: holdfast release {:?} --done",
-            guard.name()
-        ));
-    }
-    guard.release().await
+    matches!(attempt, Ok(Ok(attempt)) if attempt.ending.as_deref() == Some("released"))
 }

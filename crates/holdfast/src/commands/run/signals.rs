@@ -58,6 +58,11 @@ extern "C" fn record_termination(number: c_int, info: *mut libc::siginfo_t, _: *
     }
 }
 
+/// The exit status with which a shell reports a signal.
+pub(crate) fn signal_status(number: c_int) -> u8 {
+    u8::try_from(128 + number).unwrap_or(u8::MAX)
+}
+
 /// Whether a forwarded signal ends a process that does not handle it.
 pub(crate) fn is_fatal(number: c_int) -> bool {
     !HARMLESS.contains(&number)
