@@ -197,7 +197,7 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
         Command::Get(args) => inspect::get(args, matches.subcommand_matches("get")).map(done),
         Command::Limit(args) => force::limit(args).map(done),
         Command::List(args) => list::run(&args).map(done),
-        Command::Session(command) => session::run(command).map(done),
+        Command::Session(command) => session::run(command, matches.subcommand_matches("session")).map(done),
         Command::Access(command) => access::run(command).map(done),
         Command::Redis(command) => redis::run(command).map(done),
         Command::Prefixes(command) => prefixes::run(command).map(done),

@@ -53,28 +53,26 @@ use self::system::SignalMask;
 use self::terminal::Terminal;
 use self::watchdog::Watchdog;
 use super::locks::election;
-use super::locks::options::{HoldOptionArgs, ShareArgs, resolve_wait};
+use super::locks::options::resolve_wait;
 use crate::api;
 use crate::output::exit::{self, BUSY, CONFLICT, Failure, LOST, OTHER, SYSTEM, UNREACHABLE, deadlock, note};
 use crate::output::{duration, outage, print};
 use crate::process::runtime;
 
 /// What to acquire before the command runs.
-enum Target {
+enum Target<'a> {
     /// A lock, with further locks and options.
-    Lock(ShareArgs, Vec<String>, HoldOptionArgs),
+    Lock(&'a LockArgs),
     /// An election, with the candidate's value.
     Election(Value),
 }
 
 /// Runs the command while it holds a lock.
 pub(crate) fn lock(args: &LockArgs, matches: Option<&ArgMatches>) -> Result<ExitCode, Failure> {
-    let options = args.hold_options.clone();
-    if args.once_exit.is_some() && options.once.is_none() {
+    if args.once_exit.is_some() && args.hold_options.once.is_none() {
         return Err(Failure::usage("--once-exit requires --once"));
     }
-    let target = Target::Lock(args.share.clone(), args.also.clone(), options);
-    match run_under(&target, &args.run, matches)? {
+    match run_under(&Target::Lock(args), &args.run, matches)? {
         Outcome::Ran(code) => Ok(code),
         Outcome::AlreadyDone(done) => {
             // A period that is not over began before the run was completed, so it is at least this long.
@@ -107,10 +105,18 @@ enum Outcome {
     AlreadyDone(AlreadyDone),
 }
 
-impl Target {
+impl Target<'_> {
     /// Whether a successful command is recorded as the completed run of a `--once` period.
     fn is_once(&self) -> bool {
-        matches!(self, Self::Lock(_, _, HoldOptionArgs { once: Some(_), .. }))
+        matches!(self, Self::Lock(args) if args.hold_options.once.is_some())
+    }
+
+    /// The variables that the command does not inherit. `elect` reads none of them, so they are meant for its command.
+    fn hidden_variables(&self) -> &'static [&'static str] {
+        match self {
+            Self::Lock(_) => &command::HOLD_VARIABLES,
+            Self::Election(_) => &[],
+        }
     }
 }
 
@@ -128,7 +134,7 @@ fn skipped_too_long(name: &str, done: &AlreadyDone, interval: Duration) -> Strin
 }
 
 /// Runs the command and returns its exit status, or one of our own: never 1, which would look like the command's.
-fn run_under(target: &Target, args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Outcome, Failure> {
+fn run_under(target: &Target<'_>, args: &RunArgs, matches: Option<&ArgMatches>) -> Result<Outcome, Failure> {
     let outcome = run_on_this_thread(target, args, matches).map_err(|failure| {
         failure.print();
         Failure::already_written(if failure.status == OTHER { SYSTEM } else { failure.status })
@@ -139,7 +145,7 @@ fn run_under(target: &Target, args: &RunArgs, matches: Option<&ArgMatches>) -> R
 
 /// Everything happens on this thread: the kernel kills the command when the thread that started it is gone.
 fn run_on_this_thread(
-    target: &Target,
+    target: &Target<'_>,
     args: &RunArgs,
     matches: Option<&ArgMatches>,
 ) -> Result<Outcome, Failure> {
@@ -161,8 +167,7 @@ fn run_on_this_thread(
             Err(AcquireError::AlreadyDone(done)) => return Ok(Outcome::AlreadyDone(done)),
             Err(error) => return Err(not_acquired(args, error, stopped_by, &reporter)),
         };
-        let is_once = target.is_once();
-        under_lock(args, &client, guard, &mut signals, mask, other_children, is_once).await.map(Outcome::Ran)
+        under_lock(target, args, &client, guard, &mut signals, mask, other_children).await.map(Outcome::Ran)
     })
 }
 
@@ -194,7 +199,7 @@ impl WaitReporter {
 
 async fn acquire(
     client: &Client,
-    target: &Target,
+    target: &Target<'_>,
     args: &RunArgs,
     waiting: Wait,
     reporter: Arc<WaitReporter>,
@@ -203,7 +208,7 @@ async fn acquire(
     let notify = move |notice| reporter.take(notice);
     let owner = api::given(args.owner.clone()).unwrap_or_else(owner::default_owner);
     match target {
-        Target::Lock(share, also, options) => {
+        Target::Lock(LockArgs { share, also, hold_options: options, .. }) => {
             let (any_limit, share) = (share.any_limit, share.share());
             let mut request = client.lock(&args.name).ttl(args.ttl).owner(owner).share(share).on_wait(notify);
             if any_limit {
@@ -311,16 +316,16 @@ fn lost_before_start(name: &str, reason: LossReason) -> String {
 
 /// Runs the command, and releases the lock when nothing is left of its job.
 async fn under_lock(
+    target: &Target<'_>,
     args: &RunArgs,
     client: &Client,
     mut guard: Guard,
     signals: &mut Signals,
     mask: SignalMask,
     other_children: OtherChildren,
-    is_once: bool,
 ) -> Result<ExitCode, Failure> {
-    let ended = supervise(args, client, &guard, signals, mask, other_children).await;
-    let sent = Release::after(ended.as_ref().ok(), is_once).send(client, &mut guard, signals).await;
+    let ended = supervise(target, args, client, &guard, signals, mask, other_children).await;
+    let sent = Release::after(ended.as_ref().ok(), target.is_once()).send(client, &mut guard, signals).await;
     let report = ReleaseReport::of(&sent);
     report.messages.iter().for_each(|message| note(message));
     let Ended { status, lost, .. } = ended?;
@@ -329,6 +334,7 @@ async fn under_lock(
 
 /// Starts the command and its watchdog, and waits until nothing is left of the job.
 async fn supervise(
+    target: &Target<'_>,
     args: &RunArgs,
     client: &Client,
     guard: &Guard,
@@ -362,7 +368,8 @@ async fn supervise(
         registration.iter().for_each(|registration| registration());
     };
     let terminal = terminal.as_ref();
-    match command::start(&args.command, guard, times.terminate_at, register, client, terminal, mask) {
+    let command = command::with_environment(&args.command, guard, client, target.hidden_variables());
+    match command::start(command, times.terminate_at, register, clock.clone(), terminal, mask) {
         Ok(main) => {
             Ok(Supervision::new(state.job(main), guard, clock, terminal, args, watchdog).run(signals).await)
         }

@@ -107,3 +107,25 @@ async fn a_nested_command_does_not_inherit_numbered_variables_of_outer_locks() {
         "as the fake calls every lock"
     );
 }
+
+#[tokio::test]
+async fn the_job_of_lock_but_not_of_elect_loses_the_variables_that_describe_the_hold() {
+    let kept = "HOLDFAST_TTL=1m HOLDFAST_WAIT=1m HOLDFAST_QUIET=1";
+    for hidden in [
+        "HOLDFAST_ONCE=1h HOLDFAST_STRICT=1 HOLDFAST_ONCE_EXIT=9 HOLDFAST_MIN_HOLD=1m HOLDFAST_SHARED=1",
+        "HOLDFAST_LIMIT=3 HOLDFAST_PERMITS=2 HOLDFAST_ANY_LIMIT=1",
+        "HOLDFAST_ALSO=other",
+    ] {
+        let given = format!("{kept} {hidden}");
+        for (subcommand, expected) in [("lock", kept), ("elect", given.as_str())] {
+            let fake = Fake::start(|seen| agree(seen, 60_000)).await;
+            let mut command = holdfast(&fake.url());
+            command.envs(given.split(' ').filter_map(|variable| variable.split_once('=')));
+            command.args([subcommand, "db", "--", "env"]);
+            let printed = String::from_utf8(run(command).await.stdout).unwrap();
+            let inherited: Vec<_> =
+                given.split(' ').filter(|it| printed.lines().any(|line| line == *it)).collect();
+            assert_eq!(inherited.join(" "), expected, "{subcommand}");
+        }
+    }
+}

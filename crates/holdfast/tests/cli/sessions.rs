@@ -50,6 +50,17 @@ async fn a_session_is_opened_and_its_token_printed_once() {
 }
 
 #[tokio::test]
+async fn a_helper_script_does_not_open_its_callers_session() {
+    for (id, flags, is_reused) in [("17", &[][..], false), ("", &[], true), ("17", &["--token", TOKEN], true)]
+    {
+        let fake = agreeing().await;
+        let environment = [("HOLDFAST_SESSION", id), ("HOLDFAST_SESSION_TOKEN", TOKEN)];
+        assert_eq!(ran(&fake, &[&["session", "open"], flags].concat(), &environment).await.0, 0);
+        assert_eq!(fake.seen("sessions")[0].token() == TOKEN, is_reused, "{id:?} {flags:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_renewal_names_the_force_released_locks_and_succeeds() {
     let arguments = ["session", "renew", "17", "--token", TOKEN];
     assert_eq!(ran(&agreeing().await, &arguments, &[]).await.2, "");

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, Subcommand};
 use holdfast_client::api::{Fenced, Token};
 use holdfast_client::{SessionPage, SessionRef, fresh_token};
 
@@ -55,7 +56,7 @@ pub(crate) struct OpenSessionArgs {
 #[derive(Debug, Args)]
 pub(crate) struct SessionTokenArgs {
     /// The session's secret token; use the environment variable to hide it from `ps`. `open` generates one by default, but
-    /// with the token of an open session, even an inherited one, it returns that session
+    /// with the token of an open session it returns that session. It ignores the variable if HOLDFAST_SESSION is set too
     #[arg(
         long,
         visible_alias = "token",
@@ -120,9 +121,11 @@ pub(crate) struct ListSessionsArgs {
     client: ClientArgs,
 }
 
-pub(crate) fn run(command: SessionCommand) -> Result<(), Failure> {
+pub(crate) fn run(command: SessionCommand, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     match command {
-        SessionCommand::Open(args) => open(args),
+        SessionCommand::Open(args) => {
+            open(args, matches.and_then(|matches| matches.subcommand_matches("open")))
+        }
         SessionCommand::Renew(args) => renew(args),
         SessionCommand::End(args) => end(args),
         SessionCommand::ForceEnd(args) => force_end(&args),
@@ -131,10 +134,17 @@ pub(crate) fn run(command: SessionCommand) -> Result<(), Failure> {
     }
 }
 
-fn open(args: OpenSessionArgs) -> Result<(), Failure> {
+fn open(args: OpenSessionArgs, matches: Option<&ArgMatches>) -> Result<(), Failure> {
     let client = client(&args.client)?;
-    let token = token(args.token.session_token)?.unwrap_or_else(fresh_token);
+    let token =
+        token(args.token.session_token.filter(|_| !is_callers_token(matches)))?.unwrap_or_else(fresh_token);
     call_and_print(client.open_session(&token, given(args.owner), args.ttl), &args.output, print::session)
+}
+
+/// Whether the token belongs to a session that a calling script has opened and exported.
+fn is_callers_token(matches: Option<&ArgMatches>) -> bool {
+    matches.is_some_and(|matches| matches.value_source("session_token") == Some(ValueSource::EnvVariable))
+        && std::env::var_os("HOLDFAST_SESSION").is_some_and(|id| !id.is_empty())
 }
 
 fn renew(args: KnownSessionArgs) -> Result<(), Failure> {

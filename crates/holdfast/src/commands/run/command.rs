@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::io;
 use std::process::Command;
 
-use holdfast_client::{Client, Guard, HOLDS_VARIABLE, Moment, holds_text};
+use holdfast_client::{Client, Clock, Guard, HOLDS_VARIABLE, Moment, holds_text};
 
 use super::system::{self, BeforeExec, MAY_NOT_RUN, Pid, SignalMask};
 use super::terminal::Terminal;
@@ -23,19 +23,27 @@ pub(crate) enum NotStarted {
     Failed(Failure),
 }
 
-/// Starts the command as the leader of a group of its own, and returns its process id, which is the group's too.
-///
-/// The child reads the clock just before exec, and does not start after `start_by`. It then calls `register`, which
-/// must neither allocate nor take a lock.
-pub(crate) fn start(
+/// The variables that describe one hold of `holdfast lock`. A nested command would take them for its own arguments, and
+/// then skip its step or share its lock.
+pub(crate) const HOLD_VARIABLES: [&str; 9] = [
+    "HOLDFAST_ONCE",
+    "HOLDFAST_STRICT",
+    "HOLDFAST_ONCE_EXIT",
+    "HOLDFAST_SHARED",
+    "HOLDFAST_LIMIT",
+    "HOLDFAST_PERMITS",
+    "HOLDFAST_ANY_LIMIT",
+    "HOLDFAST_MIN_HOLD",
+    "HOLDFAST_ALSO",
+];
+
+/// The command with the variables of its hold, and without the `hidden` ones.
+pub(crate) fn with_environment(
     command: &[OsString],
     guard: &Guard,
-    start_by: Moment,
-    register: impl Fn() + Send + Sync + 'static,
     client: &Client,
-    terminal: Option<&Terminal>,
-    mask: SignalMask,
-) -> Result<Pid, NotStarted> {
+    hidden: &[&str],
+) -> Command {
     let (program, arguments) = command.split_first().expect("the command line requires a command");
     let mut prepared = Command::new(program);
     prepared
@@ -61,7 +69,24 @@ pub(crate) fn start(
     for [lock, fence] in further.take_while(|[lock, _]| std::env::var_os(lock).is_some()) {
         prepared.env_remove(lock).env_remove(fence);
     }
-    let clock = client.clock().clone();
+    for name in hidden {
+        prepared.env_remove(name);
+    }
+    prepared
+}
+
+/// Starts the command as the leader of a group of its own, and returns its process id, which is the group's too.
+///
+/// The child reads the clock just before exec, and does not start after `start_by`. It then calls `register`, which
+/// must neither allocate nor take a lock.
+pub(crate) fn start(
+    mut prepared: Command,
+    start_by: Moment,
+    register: impl Fn() + Send + Sync + 'static,
+    clock: Clock,
+    terminal: Option<&Terminal>,
+    mask: SignalMask,
+) -> Result<Pid, NotStarted> {
     let may_run = move || {
         let may_run = clock.now() < start_by;
         if may_run {
@@ -79,7 +104,7 @@ pub(crate) fn start(
         Ok(child) => Ok(Pid::try_from(child.id()).expect("a process id comes from the system's own type")),
         Err(error) if error.raw_os_error() == Some(MAY_NOT_RUN) => Err(NotStarted::TooLate),
         Err(error) => {
-            let message = format!("cannot run {}: {error}", program.display());
+            let message = format!("cannot run {}: {error}", prepared.get_program().display());
             Err(NotStarted::Failed(Failure::new(exit_status(&error), message)))
         }
     }
