@@ -43,8 +43,8 @@ pub use crate::{
 };
 #[cfg(unix)]
 pub use system::{
-    abstract_socket_address, adopt_orphans, die_with_parent, disable_huge_pages, environment_contains,
-    extra_fatal_signals, file_id_at, find_process, for_each_process, is_from_terminal,
+    abstract_socket_address, adopt_orphans, arguments, die_with_parent, disable_huge_pages,
+    environment_contains, extra_fatal_signals, file_id_at, find_process, for_each_process, is_from_terminal,
     memory_hierarchical_max, memory_high, memory_max, memory_needed, newest_start_order, open_descriptors,
     own_process, process_stat, restore_huge_pages, set_tag, set_unacknowledged_timeout, set_unsent_limit,
     signal_process,

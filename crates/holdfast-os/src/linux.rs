@@ -20,8 +20,8 @@ use socket2::Socket;
 pub use self::cgroup::{memory_hierarchical_max, memory_high, memory_max};
 pub use self::huge_pages::{disable_huge_pages, restore_huge_pages};
 pub use self::processes::{
-    environment_contains, find_process, for_each_process, newest_start_order, own_process, set_tag,
-    signal_process,
+    arguments, environment_contains, find_process, for_each_process, newest_start_order, own_process,
+    set_tag, signal_process,
 };
 pub use self::usage::{memory_needed, open_descriptors, process_stat};
 use crate::stat::{FileId, file_id};

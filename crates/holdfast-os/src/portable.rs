@@ -62,6 +62,11 @@ pub fn signal_process(_process: &Process, _signal: c_int) -> io::Result<()> {
 /// Does nothing, because no other process could read the tag.
 pub fn set_tag(_pid: libc::pid_t, _tag: u64) {}
 
+/// Unknown, because there is no `/proc`.
+pub fn arguments(_pid: libc::pid_t) -> Option<Vec<String>> {
+    None
+}
+
 /// Returns false, because there is no `/proc`.
 pub fn environment_contains(_pid: libc::pid_t, _text: &[u8]) -> bool {
     false

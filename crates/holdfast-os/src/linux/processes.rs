@@ -1,6 +1,6 @@
 //! Lists and signals the processes in `/proc`.
 //!
-//! Except for [`own_process`], these functions neither allocate nor take a lock, so a forked child may call them.
+//! Except for [`own_process`] and [`arguments`], these functions neither allocate nor take a lock, so a forked child may call them.
 
 use std::ffi::{CStr, c_int};
 use std::fs::File;
@@ -104,6 +104,13 @@ pub fn set_tag(pid: pid_t, tag: u64) {
         let limit = Rlimit { current: (tag != 0).then_some(TAG_BASE | tag), maximum: None };
         let _ = prlimit(Pid::from_raw(pid), Resource::Rss, limit);
     }
+}
+
+/// The command line of a process, starting with the program. Invalid UTF-8 is replaced.
+pub fn arguments(pid: pid_t) -> Option<Vec<String>> {
+    let mut bytes = Vec::new();
+    open_file(pid, "cmdline")?.read_to_end(&mut bytes).ok()?;
+    Some(String::from_utf8_lossy(&bytes).split_terminator('\0').map(str::to_owned).collect())
 }
 
 /// Whether the environment that a process was started with contains `text`, which must have 1 to 4,096 bytes.

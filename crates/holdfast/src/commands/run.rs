@@ -4,13 +4,15 @@
 //! ahead of the local deadline if renewals fail. A watchdog process enforces the same deadline in case this process is
 //! killed or suspended.
 //!
-//! The lock is only released once the whole *job* has exited. That is the command's group and, when the command is
-//! stopped or fails on Linux, all its other descendants except daemons. docs/design/supervision.md has the reasons.
+//! The lock is only released once the whole *job* has exited. That is the command's group and, on Linux, all its other
+//! descendants except daemons. docs/design/supervision.md has the reasons.
 
 mod args;
+mod background;
 mod command;
 mod ctrl_c;
 mod descendants;
+mod helpers;
 mod job;
 mod job_control;
 mod lease;
@@ -41,6 +43,7 @@ use serde_json::Value;
 
 use self::args::RunArgs;
 pub(crate) use self::args::{ElectArgs, LockArgs, name_is_missing};
+use self::background::Awaited;
 use self::command::NotStarted;
 use self::descendants::{Descendants, OtherChildren};
 use self::job::JobState;
@@ -109,6 +112,13 @@ impl Target<'_> {
     /// Whether a successful command is recorded as the completed run of a `--once` period.
     fn is_once(&self) -> bool {
         matches!(self, Self::Lock(args) if args.hold_options.once.is_some())
+    }
+
+    fn awaited(&self) -> Awaited {
+        match self {
+            Self::Lock(args) => Awaited::Job { limit: args.background_wait },
+            Self::Election(_) => Awaited::Group,
+        }
     }
 
     /// The variables that the command does not inherit. `elect` reads none of them, so they are meant for its command.
@@ -371,7 +381,8 @@ async fn supervise(
     let command = command::with_environment(&args.command, guard, client, target.hidden_variables());
     match command::start(command, times.terminate_at, register, clock.clone(), terminal, mask) {
         Ok(main) => {
-            Ok(Supervision::new(state.job(main), guard, clock, terminal, args, watchdog).run(signals).await)
+            let (job, awaited) = (state.job(main), target.awaited());
+            Ok(Supervision::new(job, guard, clock, terminal, args, awaited, watchdog).run(signals).await)
         }
         Err(NotStarted::TooLate) => {
             Err(Failure::new(LOST, lost_before_start(&args.name, LossReason::Deadline)))

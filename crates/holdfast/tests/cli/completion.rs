@@ -14,11 +14,6 @@ const WORK: &str = "echo $$ > @pid; until [ -e @end ]; do sleep 0.02; done";
 const INCOMPLETE: &str = "the run is left incomplete";
 const MAY_REPEAT: &str = "the job may run again";
 
-/// The `done` field of each release.
-fn releases(jobs: &Jobs) -> Vec<bool> {
-    jobs.fake.seen("release").iter().map(|seen| seen.body["done"] == true).collect()
-}
-
 #[tokio::test]
 async fn a_job_that_exits_with_0_after_a_termination_signal_leaves_the_run_incomplete_and_fails() {
     for number in [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT] {
@@ -27,7 +22,7 @@ async fn a_job_that_exits_with_0_after_a_termination_signal_leaves_the_run_incom
         let child = jobs.lock(&["--once", "1h", "--quiet"], &script).spawn().unwrap();
         jobs.notes.pid("pid").await;
         signal(child.id().unwrap(), number);
-        assert_eq!((status(child).await, releases(&jobs)), (128 + number, vec![false]), "{number}");
+        assert_eq!((status(child).await, jobs.releases()), (128 + number, vec![false]), "{number}");
         assert!(jobs.stderr().contains(INCOMPLETE) && !jobs.stderr().contains("--done"), "{}", jobs.stderr());
     }
 }
@@ -69,7 +64,7 @@ async fn a_signal_that_is_pending_at_the_exit_leaves_the_run_incomplete_and_stop
         jobs.write("end", "");
         until_gone(main).await;
         signal(supervisor, libc::SIGCONT);
-        assert_eq!((status(child).await, releases(&jobs)), (143, vec![false]), "{background}");
+        assert_eq!((status(child).await, jobs.releases()), (143, vec![false]), "{background}");
         until_gone(other).await;
     }
 }
@@ -83,18 +78,8 @@ async fn a_signal_that_does_not_ask_the_job_to_stop_leaves_the_run_complete() {
         jobs.write("job", &format!("trap '' {name}; kill -{name} $PPID"));
         let script = format!("{prefix} exec $HOLDFAST lock db --once 1h {flag} -- sh @job");
         let child = jobs.shell("sh", &script).spawn().unwrap();
-        assert_eq!((status(child).await, releases(&jobs)), (0, vec![true]), "{script}");
+        assert_eq!((status(child).await, jobs.releases()), (0, vec![true]), "{script}");
     }
-}
-
-#[tokio::test]
-async fn a_signal_during_the_wait_for_background_processes_leaves_the_run_complete() {
-    let jobs = Jobs::with_lease(3_000, None).await;
-    let script = "@work pid & until [ -s @pid ]; do sleep 0.02; done; echo $$ > @main";
-    let child = jobs.lock(&[&ONCE[..], &["--ttl", "3s"]].concat(), script).spawn().unwrap();
-    jobs.until_reaped().await;
-    jobs.fake.until_seen("renew", jobs.fake.seen("renew").len() + 1).await;
-    assert_eq!((jobs.terminate(child).await, releases(&jobs)), (0, vec![true]));
 }
 
 #[tokio::test]
@@ -108,7 +93,7 @@ async fn a_job_that_finishes_despite_the_signal_can_complete_the_run_itself() {
     });
     let script = format!("trap 'echo > @end' TERM; {WORK}; $HOLDFAST release $HOLDFAST_LOCK --done");
     let child = jobs.lock(&ONCE, &script).spawn().unwrap();
-    assert_eq!((jobs.terminate(child).await, releases(&jobs)), (0, vec![true, false]));
+    assert_eq!((jobs.terminate(child).await, jobs.releases()), (0, vec![true, false]));
     assert!(!jobs.stderr().contains("holdfast:"), "{}", jobs.stderr());
 }
 
@@ -151,7 +136,7 @@ async fn may_repeat_after_an_outage(reply: Reply, loss: Option<&'static str>) ->
         .await;
     jobs.fake.now(move |seen| loss.map_or_else(|| agree(seen, 60_000), |code| problem(409, code)));
     assert_eq!(status(child).await, 0);
-    assert!(!releases(&jobs).contains(&false), "{}", jobs.stderr());
+    assert!(!jobs.releases().contains(&false), "{}", jobs.stderr());
     jobs.stderr().contains(MAY_REPEAT)
 }
 
@@ -174,7 +159,7 @@ async fn assert_retries_end_at_the_deadline(timeout: &str) {
     let jobs = releasing_with(problem(503, "no_leader"), 4_000).await;
     let child = jobs.lock(&["--once", "1h", "--ttl", "4s", "--timeout", timeout], "true").spawn().unwrap();
     assert_eq!(status(child).await, 0);
-    assert!(!releases(&jobs).contains(&false) && jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
+    assert!(!jobs.releases().contains(&false) && jobs.stderr().contains(MAY_REPEAT), "{}", jobs.stderr());
 }
 
 #[tokio::test]
@@ -212,8 +197,22 @@ async fn a_rejected_release_is_not_retried() {
     ] {
         let jobs = releasing_with(reply, 60_000).await;
         assert_eq!(
-            (status(jobs.lock(&ONCE, "true").spawn().unwrap()).await, releases(&jobs)),
+            (status(jobs.lock(&ONCE, "true").spawn().unwrap()).await, jobs.releases()),
             (expected, vec![true])
         );
+    }
+}
+
+#[tokio::test]
+async fn a_job_that_must_not_wait_does_not_wait_for_a_holder_that_may_have_crashed() {
+    for option in ["--no-wait", "--wait=0s"] {
+        let holder = json!({"owner": "other", "fence": 6, "expires_in_ms": 500});
+        let held =
+            json!({"code": "held", "status": 409, "detail": "held", "holder": holder, "queue_length": 0});
+        let jobs = Jobs::new().await;
+        jobs.fake.now(move |_| Reply::Body(409, held.to_string()));
+        assert_eq!(status(jobs.lock(&["--once", "1h", option], "true").spawn().unwrap()).await, 75);
+        assert!(jobs.stderr().contains("held by \"other\""), "{}", jobs.stderr());
+        assert_eq!(jobs.fake.seen("acquire").len(), 1, "{option}");
     }
 }

@@ -95,6 +95,11 @@ impl Jobs {
         self.notes.read("stderr").unwrap()
     }
 
+    /// The `done` field of each release.
+    pub(crate) fn releases(&self) -> Vec<bool> {
+        self.fake.seen("release").iter().map(|seen| seen.body["done"] == true).collect()
+    }
+
     /// How many SIGTERMs a worker has handled.
     pub(crate) fn sigterms(&self, name: &str) -> usize {
         self.notes.read(&format!("{name}.got")).unwrap_or_default().lines().count()

@@ -29,8 +29,8 @@ Exit status: CMD's own (128+n if signal n ended it, 126 if it cannot be run, 127
   76  the lock was lost; CMD was stopped, or not run
   77  access is denied: check the certificate, API key and permissions; CMD was not run
   78  the lock is in use with another --limit, or belongs to another cluster, or the cluster is too old; CMD was not run
-  128+n  signal n ended the wait for the lock, and CMD was not run; or it interrupted a --once run, although CMD
-      exited with 0";
+  128+n  signal n ended the wait for the lock, and CMD was not run; or CMD exited with 0, but the signal interrupted
+      its --once run or, under `lock`, its background processes";
 
 /// Arguments of `holdfast lock`.
 #[derive(Debug, Args)]
@@ -54,6 +54,10 @@ pub(crate) struct LockArgs {
     /// With --once: the exit status if CMD is skipped because it already ran in this period [default: 0]
     #[arg(long, env = "HOLDFAST_ONCE_EXIT", value_name = "N")]
     pub(crate) once_exit: Option<u8>,
+    /// How long to wait for the background processes of a successful CMD. After that, the rest of its process group is
+    /// stopped, and the job still counts as successful [default: until they exit]
+    #[arg(long, env = "HOLDFAST_BACKGROUND_WAIT", value_name = "DURATION", value_parser = duration::parse)]
+    pub(crate) background_wait: Option<Duration>,
 }
 
 /// Arguments of `holdfast elect`.
@@ -90,7 +94,8 @@ pub(crate) struct RunArgs {
     /// A public label, shown in listings [default: HOST:PID]
     #[arg(long, env = "HOLDFAST_OWNER", value_name = "LABEL")]
     pub(crate) owner: Option<String>,
-    /// The grace period between a termination signal and SIGKILL. If CMD succeeds, its background processes first get this long to finish
+    /// The grace period between a termination signal and SIGKILL. Keep it below your supervisor's own. `elect` also waits this long for
+    /// the background processes of a successful CMD
     #[arg(long, env = "HOLDFAST_KILL_AFTER", value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
     pub(crate) kill_after: Duration,
     /// For a service that manages its own children: forward signals only to CMD's main process, and do not kill it after SIGHUP

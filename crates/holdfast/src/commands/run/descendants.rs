@@ -6,7 +6,8 @@
 //! signal turns into an orphan.
 //!
 //! The roles are in memory that is shared with the watchdog, so either process can continue a stop that the other one
-//! began. The watchdog is a forked child, so only [`Descendants::new`] may allocate, and nothing may take a lock.
+//! began. The watchdog is a forked child, so only [`Descendants::new`] and [`Descendants::peek`] may allocate,
+//! and nothing may take a lock.
 
 use std::io;
 use std::sync::atomic::AtomicU64;
@@ -30,6 +31,8 @@ pub(crate) struct Descendants {
     last_signal: &'static AtomicU64,
     /// Not zero if the first signal did not go to every process of the job.
     partial_signal: &'static AtomicU64,
+    /// False for a scan that leaves the roles of new processes open.
+    assigns_roles: bool,
 }
 
 /// The values of `last_signal` before the first signal, and once no process can become a daemon any more.
@@ -81,6 +84,7 @@ impl Descendants {
             roles,
             last_signal,
             partial_signal,
+            assigns_roles: true,
         })
     }
 
@@ -107,6 +111,15 @@ impl Descendants {
                 visit(process);
             }
         })
+    }
+
+    /// Lists the processes that belong to the job at this moment, including zombies. It assigns no roles, so a process
+    /// that detaches later still becomes a daemon. Use it only before a stop.
+    pub(crate) fn peek(&self, group: Option<Pid>) -> Vec<Process> {
+        let mut found = Vec::new();
+        // If `/proc` cannot be listed, the group is still awaited.
+        let _ = Self { assigns_roles: false, ..self.clone() }.for_each(group, |process| found.push(process));
+        found
     }
 
     /// Visits the running processes that have become daemons during the stop.
@@ -177,6 +190,9 @@ impl Descendants {
             return Some(Role::Unrelated);
         }
         let before = self.roles.get(process);
+        if !self.assigns_roles {
+            return before.or_else(|| self.classify(process, group));
+        }
         let role = match before {
             None => self.assign_role(process, group)?,
             Some(Role::Cleanup) => self

@@ -2,7 +2,7 @@
 //!
 //! The supervisor and the watchdog both stop a job through this module. They share its progress in memory, so the job
 //! gets one graceful signal, whichever of them acts first. The watchdog is a forked child, so the methods of [`Job`]
-//! neither allocate nor take a lock.
+//! neither allocate nor take a lock, except for [`Job::background`].
 
 use std::ffi::c_int;
 use std::io;
@@ -34,7 +34,7 @@ enum Stage {
     /// Some processes of the group have had a termination signal, but not the whole group.
     PartlySignalled,
     GroupSignalled,
-    /// The command has exited with 0 before any stop. From here on, the job is only the group.
+    /// The command has exited with 0 before any stop, and no work is awaited. From here on, the job is only the group.
     Succeeded,
     LeftoversSignalled,
 }
@@ -223,6 +223,15 @@ impl Job<'_> {
         });
         // The group may have members that `/proc` does not show, but zombies also keep it in existence.
         !is_any_running && (has_group_zombie || self.group().is_none())
+    }
+
+    /// The running processes of a job that has not been stopped, or `None` if it [is gone](Job::is_gone). Each call decides
+    /// again which processes are daemons, because `setsid CMD &` often detaches only after its script has exited.
+    pub(crate) fn background(self) -> Option<Vec<Process>> {
+        let found = self.state.descendants.iter().flat_map(|descendants| descendants.peek(self.group()));
+        let (zombies, running): (Vec<_>, Vec<_>) = found.partition(|process| process.is_zombie);
+        let has_group_zombie = zombies.iter().any(|zombie| zombie.group == self.main);
+        (!running.is_empty() || (!has_group_zombie && self.has_group())).then_some(running)
     }
 
     /// Whether any process is left in the command's group.

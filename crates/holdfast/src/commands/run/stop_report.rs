@@ -78,7 +78,8 @@ fn running(job: Job<'_>) -> Vec<Process> {
     processes
 }
 
-fn list(processes: &[Process]) -> String {
+/// Lists processes for a message. An empty list stands for a group whose members are unknown.
+pub(crate) fn list(processes: &[Process]) -> String {
     let names = processes.iter().take(LISTED_MAX).map(Process::to_string).collect::<Vec<_>>().join(", ");
     match processes.len() {
         0 => "the rest of its process group".to_owned(),

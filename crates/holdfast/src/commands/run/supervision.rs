@@ -4,9 +4,9 @@
 //! the command has exited and nothing is left of the job.
 //!
 //! ```text
-//!          ┌─ exit 0 ─────▶ Draining ─┐ timeout, signal, deadline             kill time
-//! Running ─┼─ other exit ─▶ Flushing ─┴──────────────────────────▶ Stopping ───────────▶ Killing
-//!          └─ signal, deadline ───────────────────────────────────────▲
+//!          ┌─ exit 0 ─▶ Waiting ─ limit, only helpers ─▶ Draining ─┐ timeout, signal,             kill time
+//! Running ─┼─ other exit ──│───────────────────────────▶ Flushing ─┴─ deadline ───────▶ Stopping ───────────▶ Killing
+//!          └───────────────┴─ signal, deadline ────────────────────────────────────────────▲
 //! ```
 
 use std::ffi::c_int;
@@ -17,6 +17,7 @@ use std::time::Duration;
 use holdfast_client::{Clock, Guard, LeaseState, LossReason, Moment};
 
 use super::args::RunArgs;
+use super::background::{Awaited, BackgroundWait, Drain};
 use super::ctrl_c;
 use super::job::{Job, Recipients};
 use super::job_control::{JobControl, OnSigcont};
@@ -45,6 +46,7 @@ const REFUSAL_PAUSE: Duration = Duration::from_millis(5);
 
 /// How a job has ended.
 pub(crate) struct Ended {
+    /// The command's status, or the signal that has cut the background processes of a successful command short.
     pub(crate) status: ExitStatus,
     /// The job was stopped because the lock was about to be lost, or was.
     pub(crate) lost: bool,
@@ -56,8 +58,11 @@ pub(crate) struct Ended {
 enum Phase {
     /// The command runs, and no stop has begun.
     Running,
-    /// The command has exited with 0, and the rest of its group may finish undisturbed.
-    Draining { until: Moment },
+    /// The command has exited with 0, but the job has not succeeded until its background processes have finished too.
+    /// `elect` skips this phase.
+    Waiting(BackgroundWait),
+    /// The job has succeeded, and the rest of its group may finish undisturbed.
+    Draining(Drain),
     /// The command has exited with an error, and a logger in its group may still have to write the message. Processes
     /// outside the group remain part of the job. A command that exits before a termination signal could be forwarded
     /// also comes here, until that signal is handled.
@@ -82,13 +87,13 @@ enum Cause {
 impl Phase {
     fn cause(self) -> Option<Cause> {
         match self {
-            Self::Running | Self::Draining { .. } | Self::Flushing { .. } => None,
+            Self::Running | Self::Waiting(_) | Self::Draining(_) | Self::Flushing { .. } => None,
             Self::Stopping { cause, .. } | Self::Killing { cause } => Some(cause),
         }
     }
 
     fn is_waiting_for_group(self) -> bool {
-        matches!(self, Self::Draining { .. } | Self::Flushing { .. })
+        matches!(self, Self::Draining(_) | Self::Flushing { .. })
     }
 
     /// Whether the command's exit status stands even if the deadline approaches.
@@ -100,7 +105,7 @@ impl Phase {
     fn stopping(self, cause: Cause, kill_at: Moment) -> Self {
         let cause = self.cause().filter(|_| cause != Cause::Lease).unwrap_or(cause);
         match self {
-            Self::Running | Self::Draining { .. } | Self::Flushing { .. } => {
+            Self::Running | Self::Waiting(_) | Self::Draining(_) | Self::Flushing { .. } => {
                 Self::Stopping { cause, kill_at }
             }
             Self::Stopping { kill_at: before, .. } => Self::Stopping { cause, kill_at: kill_at.min(before) },
@@ -118,6 +123,7 @@ pub(crate) struct Supervision<'a> {
     kill_after: Duration,
     /// Which processes get the signals that this process receives.
     recipients: Recipients,
+    awaited: Awaited,
     /// `None` if the watchdog could not be started.
     watchdog: Option<Watchdog>,
     job_control: JobControl<'a>,
@@ -128,6 +134,10 @@ pub(crate) struct Supervision<'a> {
     status: Option<ExitStatus>,
     /// See [`Ended::interrupted_by`].
     interrupted_by: Option<c_int>,
+    /// The last signal that was forwarded although it does not request termination.
+    last_forwarded: Option<c_int>,
+    /// A signal that has reached us or killed a process while background processes were awaited.
+    cut_short_by: Option<c_int>,
     /// The deadline before which the command should have been stopped, and could not be.
     unstoppable: Option<Moment>,
 }
@@ -139,6 +149,7 @@ impl<'a> Supervision<'a> {
         clock: &'a Clock,
         terminal: Option<&'a Terminal>,
         args: &RunArgs,
+        awaited: Awaited,
         watchdog: Option<Watchdog>,
     ) -> Self {
         Self {
@@ -147,6 +158,7 @@ impl<'a> Supervision<'a> {
             clock,
             kill_after: args.kill_after,
             recipients: args.recipients(),
+            awaited,
             watchdog,
             job_control: JobControl::new(job.main, terminal),
             stop_report: StopReport::default(),
@@ -154,6 +166,8 @@ impl<'a> Supervision<'a> {
             phase: Phase::Running,
             status: None,
             interrupted_by: None,
+            last_forwarded: None,
+            cut_short_by: None,
             unstoppable: None,
         }
     }
@@ -165,10 +179,10 @@ impl<'a> Supervision<'a> {
             self.reap_children();
             let now = self.clock.now();
             self.check_watchdog(now);
-            self.drain_after_success(now);
+            self.wait_after_success(now);
             // A child that exits during the scan may have left a new process that the scan has missed.
             if let Some(status) = self.status
-                && self.job.is_gone()
+                && self.scan(now)
                 && !self.reap_children()
             {
                 return self.finish(status);
@@ -191,7 +205,27 @@ impl<'a> Supervision<'a> {
         }
     }
 
-    fn finish(self, status: ExitStatus) -> Ended {
+    /// Returns whether the job is gone. It also ends the wait for background processes when that is due.
+    fn scan(&mut self, now: Moment) -> bool {
+        let Phase::Waiting(mut wait) = self.phase else { return self.job.is_gone() };
+        let Some(running) = self.job.background() else { return true };
+        // The scan may be incomplete, or the work may only be missing because a signal has just ended it.
+        if self.reap_children() || received_termination().is_some() || self.job.is_stopped_by_watchdog() {
+            return false;
+        }
+        match wait.check(&running, self.job.main, now) {
+            Some(drain) => self.drain(drain),
+            None => self.phase = Phase::Waiting(wait),
+        }
+        false
+    }
+
+    fn finish(mut self, status: ExitStatus) -> Ended {
+        // Background processes can die of systemd's signal, or of the watchdog's, before this loop has handled it.
+        if matches!(self.phase, Phase::Waiting(_)) {
+            self.cut_short_by = self.cut_short_by.or(received_termination());
+            self.check_watchdog(self.clock.now());
+        }
         let lost = self.phase.cause() == Some(Cause::Lease) || self.is_late();
         // The job was gone before the loss was noticed, for example because this process was suspended.
         if lost && self.phase.cause() != Some(Cause::Lease) {
@@ -213,6 +247,12 @@ impl<'a> Supervision<'a> {
             watchdog.dismiss();
         }
         report_late_daemons(self.job);
+        if let Some(number) = self.cut_short_by {
+            note(&format!(
+                "signal {number} interrupted the background processes, so the job counts as failed"
+            ));
+        }
+        let status = self.cut_short_by.map_or(status, ExitStatus::from_raw);
         Ended { status, lost, interrupted_by: self.interrupted_by }
     }
 
@@ -221,6 +261,11 @@ impl<'a> Supervision<'a> {
         let mut has_reaped = false;
         while let Some((pid, change)) = system::next_change() {
             has_reaped |= matches!(change, Change::Ended(_));
+            if let (Phase::Waiting(_), Change::Ended(status)) = (self.phase, change)
+                && status.signal().is_some_and(|number| Some(number) == self.last_forwarded)
+            {
+                self.cut_short_by = status.signal();
+            }
             // After the command's exit, an orphan may have its id.
             if pid != self.job.main || self.status.is_some() {
                 continue;
@@ -255,13 +300,20 @@ impl<'a> Supervision<'a> {
         self.status.is_some_and(|status| status.success())
     }
 
-    fn drain_after_success(&mut self, now: Moment) {
+    fn wait_after_success(&mut self, now: Moment) {
         if self.phase == Phase::Running && self.is_success() && self.interrupted_by.is_none() {
-            self.job.mark_succeeded();
             // A shell's background processes ignore SIGINT, so Ctrl-C has to reach this process to end the wait.
             self.job_control.take_terminal();
-            self.phase = Phase::Draining { until: now.after(self.kill_after) };
+            match self.awaited {
+                Awaited::Job { limit } => self.phase = Phase::Waiting(BackgroundWait::new(now, limit)),
+                Awaited::Group => self.drain(Drain::for_kill_after(now.after(self.kill_after))),
+            }
         }
+    }
+
+    fn drain(&mut self, drain: Drain) {
+        self.job.mark_succeeded();
+        self.phase = Phase::Draining(drain);
     }
 
     fn stop_after_failure(&mut self, now: Moment) {
@@ -323,8 +375,9 @@ impl<'a> Supervision<'a> {
             ));
             self.unstoppable = Some(deadline);
         } else {
+            let stopped = if self.status.is_some() { list_processes(self.job) } else { "the command".into() };
             self.job.terminate();
-            note(&format!("{why}: stopping the command"));
+            note(&format!("{why}: stopping {stopped}"));
             self.phase = self.phase.stopping(Cause::Lease, times.kill_at);
         }
     }
@@ -353,22 +406,29 @@ impl<'a> Supervision<'a> {
     /// Ends the wait for the group of a command that has exited.
     fn stop_leftovers(&mut self, why: &str, kill_at: Moment) {
         if self.phase.is_waiting_for_group() {
-            let leftovers = list_processes(self.job);
-            self.job.terminate();
-            let outcome = if self.is_success() { "succeeded, but" } else { "failed, and" };
-            note(&format!("the command {outcome} {why}: stopping {leftovers}"));
+            self.terminate_rest(why);
         }
         self.phase = self.phase.stopping(Cause::Leftovers, kill_at);
     }
 
+    /// Sends SIGTERM to what is left of a command that has exited, and says why.
+    fn terminate_rest(&self, why: &str) {
+        let rest = list_processes(self.job);
+        self.job.terminate();
+        let outcome = if self.is_success() { "succeeded, but" } else { "failed, and" };
+        note(&format!("the command {outcome} {why}: stopping {rest}"));
+    }
+
     /// Enters the next phase if its time has come, and sends the signals that the phase calls for.
     fn act(&mut self, now: Moment) {
-        if matches!(self.phase, Phase::Draining { until } if now >= until) {
-            let why = "its background processes did not finish within --kill-after";
-            self.stop_leftovers(why, now.after(self.kill_after));
+        if let Phase::Draining(drain) = self.phase
+            && now >= drain.until
+            && self.job.has_group()
+        {
+            self.stop_leftovers(&drain.why(), now.after(self.kill_after));
         }
         match self.phase {
-            Phase::Running | Phase::Draining { .. } | Phase::Flushing { .. } => {}
+            Phase::Running | Phase::Waiting(_) | Phase::Draining(_) | Phase::Flushing { .. } => {}
             Phase::Stopping { kill_at, .. } if now < kill_at => {
                 self.stop_report.scan(self.job);
                 let mut orphans = Vec::new();
@@ -398,7 +458,11 @@ impl<'a> Supervision<'a> {
             now.after((now.since(checked_at) * POLL_PAUSE_FACTOR).clamp(POLL_EVERY, POLL_PAUSE_MAX));
         let for_phase = match self.phase {
             Phase::Running => None,
-            Phase::Draining { until: at }
+            Phase::Waiting(wait) => {
+                let poll_at = if wait.is_long() { now.after(POLL_PAUSE_MAX) } else { poll_at };
+                Some(wait.limit().map_or(poll_at, |limit| limit.min(poll_at)))
+            }
+            Phase::Draining(Drain { until: at, .. })
             | Phase::Flushing { until: at }
             | Phase::Stopping { kill_at: at, .. } => Some(at.min(poll_at)),
             Phase::Killing { .. } => Some(poll_at),
@@ -409,6 +473,7 @@ impl<'a> Supervision<'a> {
 
     fn handle_signal(&mut self, number: c_int) {
         let kill_at = self.clock.now().after(self.kill_after);
+        let why_wait_ends = || format!("signal {number} ended the wait for its background processes");
         match number {
             libc::SIGCONT => match self.job_control.handle_sigcont() {
                 OnSigcont::Forward => self.forward(number, |job| job.signal(Recipients::Group, number)),
@@ -422,16 +487,17 @@ impl<'a> Supervision<'a> {
             _ if !is_termination(number, self.recipients) => {
                 if is_fatal(number) {
                     self.job.prepare_further_signal();
+                    self.last_forwarded = Some(number);
                 }
                 let recipients = self.recipients;
                 self.forward(number, |job| job.signal(recipients, number));
             }
             // The group gets SIGTERM instead, because a shell's background processes ignore SIGINT and SIGQUIT.
-            _ if self.phase.is_waiting_for_group() => {
-                self.stop_leftovers(
-                    &format!("signal {number} ended the wait for its background processes"),
-                    kill_at,
-                );
+            _ if self.phase.is_waiting_for_group() => self.stop_leftovers(&why_wait_ends(), kill_at),
+            _ if matches!(self.phase, Phase::Waiting(_)) => {
+                self.terminate_rest(&why_wait_ends());
+                self.cut_short_by = Some(number);
+                self.phase = self.phase.stopping(Cause::Aborted, kill_at);
             }
             _ => {
                 let recipients = self.recipients;
