@@ -4,6 +4,7 @@
 mod commands;
 mod pages;
 mod prefixes;
+mod recipes;
 mod rust_client;
 mod terminal;
 mod troubleshooting;

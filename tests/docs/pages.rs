@@ -73,45 +73,6 @@ async fn a_cluster_is_backed_up_restored_and_recovered_as_its_page_shows() {
 }
 
 #[tokio::test]
-async fn the_scheduled_job_of_the_page_runs_once() {
-    let cluster = Cluster::start(1).await;
-    let mut terminal = terminal_of(&cluster);
-    terminal.replace("./nightly", "echo ran");
-    let line = block_of("docs/guide/scheduled-jobs.md", "sh", "./nightly");
-    terminal.run(&format!("{line}\n{line}"), "ran\n").unwrap();
-}
-
-#[tokio::test]
-async fn the_job_of_the_page_completes_its_run_despite_a_signal() {
-    let cluster = Cluster::start(1).await;
-    let mut terminal = terminal_of(&cluster);
-    let block = |containing| block_of("docs/guide/scheduled-jobs.md", "sh", containing);
-    // The work signals `holdfast lock`. It also signals its own script, because a forwarded signal could come too late.
-    let work = "#!/bin/sh\nkill $(cut -d ' ' -f 4 /proc/$PPID/stat) $PPID\necho sent >>log";
-    for (name, script) in [("invoices.sh", block("#!/bin/sh").as_str()), ("send-invoices", work)] {
-        terminal.run(&format!("cat >{name} <<'END'\n{script}\nEND\nchmod +x {name}"), "").unwrap();
-    }
-    let line = block("./invoices.sh");
-    terminal.run(&format!("{{\n{line}\n{line}\n}} >/dev/null; cat log"), "sent\n").unwrap();
-}
-
-#[tokio::test]
-async fn the_script_of_the_page_locks_itself() {
-    let cluster = Cluster::start(1).await;
-    let mut terminal = terminal_of(&cluster);
-    let script = block_of("docs/guide/jobs.md", "sh", "#!/bin/sh");
-    let check = "holdfast check-fence deploy $HOLDFAST_FENCE >&2 && echo locked";
-    let lines = format!("cat >deploy <<'END'\n{script}\n{check}\nEND\nsh deploy 'a b'");
-    terminal.run(&lines, "deploying a b\nlocked\n").unwrap();
-
-    // A daemon keeps the variables of an earlier run, whose lock has been released.
-    terminal.run("echo 'export -p >inherited' >>deploy; sh deploy first", "").unwrap();
-    terminal.run("(. ./inherited; sh deploy again)", "deploying again\nlocked\n").unwrap();
-
-    terminal.run("holdfast lock deploy -- sh deploy nested || echo status$?", "status75\n").unwrap();
-}
-
-#[tokio::test]
 async fn leaked_locks_are_found_and_freed_as_the_page_shows() {
     let Some(_) = require_program("jq") else { return };
     let cluster = Cluster::start(1).await;
@@ -164,7 +125,7 @@ fn single_node_options(node: Addresses) -> String {
     format!("--node-id 1 --data-dir data --listen {} --peer-listen {}", node.client, node.peer)
 }
 
-fn terminal_of(cluster: &Cluster) -> Terminal {
+pub(crate) fn terminal_of(cluster: &Cluster) -> Terminal {
     let mut terminal = Terminal::new(cluster.client(1).url().to_owned());
     for node in cluster.nodes() {
         replace_addresses(&mut terminal, node.id(), node.addresses());

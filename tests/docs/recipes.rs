@@ -1,0 +1,134 @@
+//! The guides' recipes for `holdfast lock` and `holdfast elect` work, also when their work fails or is stopped.
+
+use holdfast_tests::Cluster;
+use test_support::{require_program, reserve_port};
+
+use crate::pages::terminal_of;
+use crate::terminal::Terminal;
+use crate::{block_of, root};
+
+const SCHEDULED_JOBS: &str = "docs/guide/scheduled-jobs.md";
+const JOBS: &str = "docs/guide/jobs.md";
+
+fn install(terminal: &mut Terminal, name: &str, script: &str) {
+    terminal.run(&format!("cat >{name} <<'END'\n{script}\nEND\nchmod +x {name}"), "").unwrap();
+}
+
+/// The rest of the line that starts with `key`.
+fn setting<'a>(block: &'a str, key: &str) -> &'a str {
+    block.lines().find_map(|line| line.strip_prefix(key)).unwrap_or_else(|| panic!("no {key} in {block}"))
+}
+
+#[tokio::test]
+async fn the_cron_job_is_retried_after_a_failure_and_its_write_is_fenced_and_safe_to_repeat() {
+    let Some(_) = require_program("pg_virtualenv") else { return };
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let crontab = block_of(SCHEDULED_JOBS, "crontab", "holdfast lock");
+    install(&mut terminal, "cron", &setting(&crontab, "0 4 * * * ").replace("/usr/local/bin", "."));
+    install(&mut terminal, "create-invoices", &block_of(SCHEDULED_JOBS, "sh", "holdfast_guard"));
+    let steps = format!(
+        "sql() {{ psql -qAt -v ON_ERROR_STOP=1 -d shop \"$@\"; }}
+        createdb shop
+        sql -f '{}' -c 'CREATE TABLE invoices (order_id int UNIQUE, amount int)'
+        ./cron || echo failed
+        sql -c 'CREATE TABLE orders AS SELECT 1 AS id, 5 AS amount'
+        ./cron
+        holdfast lock nightly -- ./create-invoices
+        sql -c 'INSERT INTO orders VALUES (2, 5)'
+        ./cron
+        HOLDFAST_FENCE=1 ./create-invoices || echo rejected
+        sql -c 'SELECT count(*) = 1 FROM invoices'",
+        root().join("guards/postgresql.sql").display()
+    );
+    install(&mut terminal, "steps", &steps);
+    let port = reserve_port([127, 0, 0, 1]).port();
+    let lines = format!("PGPORT={port} pg_virtualenv -t sh -ec 'sh -e steps >log' >&2; cat log");
+    terminal.run(&lines, "failed\nrejected\nt\n").unwrap();
+}
+
+#[tokio::test]
+async fn the_steps_in_a_shell_command_run_on_one_machine_and_stop_at_a_failure() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let line = block_of(SCHEDULED_JOBS, "sh", "./upload");
+    install(&mut terminal, "upload", "#!/bin/sh\nzcat $1");
+    install(&mut terminal, "dump", "#!/bin/sh\necho half; exit 3");
+    terminal.run(&format!("{line} || echo status$?"), "status3\n").unwrap();
+    install(&mut terminal, "dump", "#!/bin/sh\necho whole");
+    terminal.run(&format!("{line}\n{line}\nzcat dump.sql.gz"), "whole\nwhole\n").unwrap();
+}
+
+#[tokio::test]
+async fn the_script_of_the_page_locks_itself() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let script = block_of(JOBS, "sh", "#!/bin/sh");
+    let check = "holdfast check-fence deploy $HOLDFAST_FENCE >&2 && echo locked";
+    install(&mut terminal, "deploy", &format!("{script}\n{check}"));
+    terminal.run("sh deploy 'a b'", "deploying a b\nlocked\n").unwrap();
+
+    // A daemon keeps the variables of an earlier run, whose lock has been released.
+    terminal.run("echo 'export -p >inherited' >>deploy; sh deploy first", "").unwrap();
+    terminal.run("(. ./inherited; sh deploy again)", "deploying again\nlocked\n").unwrap();
+
+    terminal.run("holdfast lock deploy -- sh deploy nested || echo status$?", "status75\n").unwrap();
+
+    install(&mut terminal, "failing", &format!("{script}\n(exit 3)\necho finished"));
+    terminal.run("./failing it || echo status$?", "deploying it\nstatus3\n").unwrap();
+}
+
+#[tokio::test]
+async fn a_script_that_stops_its_tunnel_releases_the_lock_with_its_own_status() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let script = block_of(JOBS, "sh", "tunnel").replace("kubectl port-forward service/db 5432", "sleep 600");
+    for status in [0, 3] {
+        install(&mut terminal, "job", &format!("{script}\nexit {status}"));
+        let lines = "timeout 60 holdfast lock deploy -- sh job && echo status0 || echo status$?";
+        terminal.run(lines, &format!("status{status}\n")).unwrap();
+    }
+}
+
+#[tokio::test]
+async fn the_queued_deployment_reports_a_failure_and_a_skipped_commit() {
+    let Some(_) = require_program("git") else { return };
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let recipe = block_of("docs/guide/when-to-lock.md", "sh", "./deploy");
+    let commit = "git -C origin -c user.name=test -c user.email=test commit -q --allow-empty -m change";
+    terminal.run(&format!("git init -q -b main origin; {commit}; git clone -q origin clone"), "").unwrap();
+    install(&mut terminal, "clone/deploy", "#!/bin/sh\necho deploying; exit 3");
+    terminal.run(&format!("(cd clone; {recipe}) || echo status$?"), "deploying\nstatus3\n").unwrap();
+    let skipped = format!("{commit}; (cd clone; {recipe}) >log; cut -d , -f 1 log");
+    terminal.run(&skipped, "Not deploying\n").unwrap();
+}
+
+/// Like systemd with `KillMode=mixed`, the service's stop signals only `holdfast elect`.
+#[tokio::test]
+async fn the_unit_of_an_elected_service_counts_a_stop_but_not_a_failure_as_a_success() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let unit = block_of("docs/guide/elections.md", "ini", "ExecStart");
+    let start = setting(&unit, "ExecStart=/usr/bin/").replace("/usr/local/bin", ".");
+    let stopped = format!("status{}\n", setting(&unit, "SuccessExitStatus="));
+    for (service, expected) in [("kill $PPID; exec sleep 60", stopped.as_str()), ("exit 3", "status3\n")] {
+        install(&mut terminal, "dispatcher", &format!("#!/bin/sh\n{service}"));
+        terminal.run(&format!("{start} || echo status$?"), expected).unwrap();
+    }
+}
+
+/// Like Docker, the stop sends the image's signal to the entry point.
+#[tokio::test]
+async fn a_stopped_container_fails_and_leaves_its_run_to_the_next_one() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let dockerfile = block_of(JOBS, "dockerfile", "ENTRYPOINT");
+    let entry_point: Vec<String> = serde_json::from_str(setting(&dockerfile, "ENTRYPOINT ")).unwrap();
+    let (entry_point, signal) = (entry_point.join(" "), setting(&dockerfile, "STOPSIGNAL SIG"));
+    let job =
+        format!("#!/bin/sh\ntrap 'exit 0' {signal}; kill -{signal} $PPID; while :; do sleep 0.05; done");
+    install(&mut terminal, "job", &job);
+    terminal.run(&format!("{entry_point} ./job || echo status$?"), "status143\n").unwrap();
+    terminal.run(&format!("{entry_point} echo retried"), "retried\n").unwrap();
+}
