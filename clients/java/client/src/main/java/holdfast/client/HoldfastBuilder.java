@@ -8,6 +8,7 @@ import holdfast.client.internal.credentials.ApiKey;
 import holdfast.client.internal.credentials.CertificateDirectory;
 import holdfast.client.internal.failover.Cluster;
 import holdfast.client.internal.http.Endpoint;
+import holdfast.client.internal.http.Endpoint.DefaultTls;
 import holdfast.client.internal.http.HttpTransport;
 import holdfast.client.internal.http.Transport;
 import java.net.http.HttpClient;
@@ -42,8 +43,9 @@ public final class HoldfastBuilder {
     HoldfastBuilder() {}
 
     /**
-     * Sets the URLs of all nodes. Without a scheme, an endpoint is https if there are certificates. Default:
-     * {@code HOLDFAST_ENDPOINTS}, or 127.0.0.1:7101.
+     * Sets the URLs of all nodes. Without a scheme, an endpoint uses HTTPS if there are certificates, or if there is an
+     * {@link #apiKey} and the host is not a loopback address or localhost. Default: {@code HOLDFAST_ENDPOINTS}, or
+     * 127.0.0.1:7101.
      */
     public HoldfastBuilder endpoints(String... urls) {
         endpoints = String.join(",", urls);
@@ -162,7 +164,8 @@ public final class HoldfastBuilder {
                 .orElse(null);
         String urls =
                 endpoints != null ? endpoints : variable("HOLDFAST_ENDPOINTS").orElse("127.0.0.1:7101");
-        List<Endpoint> nodes = Endpoint.parseAll(urls, context == null ? "http" : "https");
+        DefaultTls withoutCerts = key == null ? DefaultTls.NEVER : DefaultTls.EXCEPT_LOOPBACK;
+        List<Endpoint> nodes = Endpoint.parseAll(urls, context == null ? withoutCerts : DefaultTls.ALWAYS);
         return build(nodes, new HttpTransport(nodes, context, key, httpCustomizer));
     }
 

@@ -1,7 +1,9 @@
 package holdfast.client;
 
+import static java.nio.charset.StandardCharsets.UTF_16;
 import static java.time.Duration.ofHours;
 import static java.time.Duration.ofMinutes;
+import static java.time.Duration.ofSeconds;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
@@ -9,6 +11,7 @@ import com.google.gson.Gson;
 import holdfast.testbed.Nodes;
 import holdfast.testbed.Sandbox;
 import holdfast.testbed.SecuredNode;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
@@ -17,6 +20,8 @@ import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestFactory;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 class CredentialsTest {
     private static final Path KIT = Sandbox.REPOSITORY.resolve("clients/conformance");
@@ -52,6 +57,48 @@ class CredentialsTest {
                 .build()) {
             return locks.list("");
         }
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "locks.test:7101, https://locks.test:7101",
+        "10.0.0.1:7101, https://10.0.0.1:7101",
+        "[fd00::1]:7101, https://[fd00::1]:7101",
+        "127.0.0.1.test:7101, https://127.0.0.1.test:7101",
+        "localhost.test:7101, https://localhost.test:7101",
+        "localhost:7101@locks.test, https://locks.test",
+        "LocalHost:7101, http://LocalHost:7101",
+        "127.8.9.10:7101, http://127.8.9.10:7101",
+        "[::1]:7101, http://[::1]:7101",
+        "http://locks.test:7101, http://locks.test:7101"
+    })
+    void aKeyMakesAnEndpointUseTlsUnlessItIsLoopbackOrHasAScheme(String endpoint, String url) {
+        String file = sandbox.write("key", "secret").toString();
+        assertThat(urlOf(Nodes.builder(endpoint).apiKey("secret"))).isEqualTo(url);
+        assertThat(urlOf(Nodes.builder(endpoint).environment(Map.of("HOLDFAST_API_KEY_FILE", file))))
+                .isEqualTo(url);
+        assertThat(urlOf(Nodes.builder(endpoint))).isEqualTo(url.replace("https:", "http:"));
+    }
+
+    /** Sends no request. */
+    private static String urlOf(HoldfastBuilder builder) {
+        try (var locks = builder.build()) {
+            return locks.leases().cluster().current().toString();
+        }
+    }
+
+    @Test
+    void tlsToAPlainNodeSuggestsTheScheme() {
+        try (var locks = Nodes.builder("https://" + Nodes.shared().address(0)).build()) {
+            assertThatThrownBy(() -> locks.ping(ofSeconds(10))).hasMessageContaining("endpoint with http://");
+        }
+    }
+
+    @Test
+    void aKeyFileMustBeUtf8() throws Exception {
+        Path file = Files.writeString(sandbox.path("key"), "secret", UTF_16);
+        assertThatThrownBy(() -> Holdfast.builder().apiKeyFile(file))
+                .hasMessage(file + " is not UTF-8; save it with the encoding UTF-8");
     }
 
     @Test

@@ -9,7 +9,8 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
 /**
  * The {@code holdfast.*} properties.
  *
- * @param endpoints URLs of all nodes. Without a scheme, https if there are certificates.
+ * @param endpoints URLs of all nodes. Without a scheme, HTTPS if there are certificates, or an API key and a host other
+ *     than loopback.
  * @param certs Directory with ca.crt, and optionally tls.crt, tls.key and revoked.crl. Reloaded when it changes.
  * @param ssl TLS from an SSL bundle.
  * @param apiKey API key or identity token.

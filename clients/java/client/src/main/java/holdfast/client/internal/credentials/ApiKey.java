@@ -1,7 +1,5 @@
 package holdfast.client.internal.credentials;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-
 import java.nio.file.Path;
 import java.util.List;
 import java.util.function.Supplier;
@@ -16,8 +14,7 @@ public final class ApiKey {
     }
 
     public static Supplier<String> fromFile(Path file) {
-        return new Reloading<>(
-                List.of(file), () -> parse(new String(CredentialFile.bytes(file), UTF_8), file.toString()));
+        return new Reloading<>(List.of(file), () -> parse(CredentialFile.text(file), file.toString()));
     }
 
     private static String parse(String text, String source) {

@@ -1,9 +1,12 @@
 package holdfast.client.internal.credentials;
 
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.io.ByteArrayInputStream;
 import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
@@ -18,21 +21,37 @@ import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Reads credential files, including concatenated PEM files. Every error includes the file's path. */
+/**
+ * Reads credential files. Every error includes the file's path.
+ *
+ * <p>PEM is parsed here because the JDK's reader fails on a byte order mark, and on files that were joined without a
+ * newline. A reader that skipped such a block instead could hide a revocation list.
+ */
 final class CredentialFile {
     private static final Pattern MARKER = Pattern.compile("-----(BEGIN|END) ([A-Z0-9 ]+)-----");
 
     private CredentialFile() {}
 
-    static byte[] bytes(Path file) {
-        byte[] bytes;
+    static String text(Path file) {
         try {
-            bytes = Files.readAllBytes(file);
+            return UTF_8.newDecoder().decode(ByteBuffer.wrap(bytes(file))).toString();
+        } catch (CharacterCodingException e) {
+            throw new IllegalArgumentException(file + " is not UTF-8; save it with the encoding UTF-8", e);
+        }
+    }
+
+    private static byte[] bytes(Path file) {
+        try {
+            return Files.readAllBytes(file);
         } catch (NoSuchFileException e) {
             throw new IllegalArgumentException(file + " does not exist", e);
         } catch (IOException e) {
             throw new IllegalArgumentException(file + " cannot be read: " + e, e);
         }
+    }
+
+    private static byte[] pemBytes(Path file) {
+        byte[] bytes = bytes(file);
         if (bytes.length > 0 && Byte.toUnsignedInt(bytes[0]) >= 0xFE) {
             throw new IllegalArgumentException(file + " is saved as UTF-16; save it as UTF-8");
         }
@@ -52,7 +71,7 @@ final class CredentialFile {
     }
 
     static List<X509CRL> revocationLists(Path file) {
-        byte[] bytes = bytes(file);
+        byte[] bytes = pemBytes(file);
         boolean isDer = bytes.length > 0
                 && !MARKER.matcher(new String(bytes, ISO_8859_1)).find();
         var lists = new ArrayList<X509CRL>();
@@ -71,7 +90,7 @@ final class CredentialFile {
 
     /** Returns the blocks whose label ends in {@code kind}, and throws if there are none. */
     static List<byte[]> pemBlocks(Path file, String kind) {
-        String text = new String(bytes(file), ISO_8859_1);
+        String text = new String(pemBytes(file), ISO_8859_1);
         var blocks = new ArrayList<byte[]>();
         Matcher marker = MARKER.matcher(text);
         while (marker.find()) {

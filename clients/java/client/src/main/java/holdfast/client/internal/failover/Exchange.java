@@ -17,6 +17,7 @@ import java.util.concurrent.FutureTask;
 import java.util.function.Predicate;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
+import javax.net.ssl.SSLException;
 
 /** Sends a request once, to one node. A worker thread runs it, and any thread may cancel it. */
 public final class Exchange implements Runnable {
@@ -123,6 +124,14 @@ public final class Exchange implements Runnable {
         }
         if (error instanceof ConnectException || error instanceof HttpConnectTimeoutException) {
             return new Failure(Cause.NO_EFFECT, Objects.requireNonNullElse(error.getMessage(), "cannot connect"));
+        }
+        for (Throwable cause = error; cause != null; cause = cause.getCause()) {
+            if (cause instanceof SSLException) {
+                return new Failure(
+                        Cause.UNKNOWN,
+                        "TLS failed: " + cause.getMessage()
+                                + " (if the node does not use TLS, begin its endpoint with http://)");
+            }
         }
         return new Failure(Cause.UNKNOWN, error.toString());
     }
