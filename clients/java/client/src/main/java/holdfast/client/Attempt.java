@@ -350,7 +350,7 @@ final class Attempt {
     private CompletableFuture<?> abandonToken() {
         exchanges.forEach(Exchange::hangUp);
         CompletableFuture<?> release = inDoubt && !target.isSession()
-                ? new Release(leases, target, token, options.sessionLease()).abandon()
+                ? new Release(leases, target, token, options).abandon()
                 : CompletableFuture.completedFuture(true);
         inDoubt = false;
         return release;

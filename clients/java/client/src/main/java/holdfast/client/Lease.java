@@ -324,7 +324,7 @@ final class Lease {
     private void free() {
         leases.finishBeforeClose(released);
         endWithoutLoss();
-        new Release(leases, target, token, session).free(this, Futures.join(releaseRequest), released);
+        new Release(leases, target, token, options).free(this, Futures.join(releaseRequest), released);
     }
 
     private void endWithoutLoss() {

@@ -4,8 +4,10 @@ import holdfast.client.internal.concurrent.Futures;
 import holdfast.client.internal.concurrent.Scheduler;
 import holdfast.client.internal.failover.Outcome;
 import holdfast.client.internal.http.Request;
+import holdfast.client.internal.jobs.Renewal;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /** Releases the holds and waiters that belong to a token. */
@@ -18,18 +20,21 @@ final class Release {
     private final Target target;
     private final String token;
     private final @Nullable Lease session;
+    private final long retryUntil;
 
     enum Mode {
         PLAIN,
         COMPLETE
     }
 
-    Release(Leases leases, Target target, String token, @Nullable Lease session) {
+    Release(Leases leases, Target target, String token, Options options) {
         this.leases = leases;
         this.scheduler = leases.scheduler();
         this.target = target;
         this.token = token;
-        this.session = session;
+        this.session = options.sessionLease();
+        boolean isLong = options.renewal() == Renewal.WHOLE_LIMIT;
+        this.retryUntil = isLong ? scheduler.now() + options.fields().number("ttl_ms") : -Scheduler.NEVER;
     }
 
     /** Frees a lease that has ended, and completes the result with any error that its holder needs to see. */
@@ -45,15 +50,19 @@ final class Release {
 
     /** Abandons an attempt whose grant may be in flight. The future completes within {@link #BRIEF_MS}. */
     CompletableFuture<?> abandon() {
+        return scheduler.firstOf(scheduler.now() + BRIEF_MS, undoAcquire());
+    }
+
+    private CompletableFuture<Outcome> undoAcquire() {
         Request request = target.releaseRest(token);
-        var outcome = send(request);
+        var outcome = send(request, this::undoAcquire);
         scheduler.always(outcome, () -> {
             // The release can overtake the acquire that it undoes.
             if (Futures.join(outcome).code().equals("not_holder")) {
-                repeatLater(request);
+                later(() -> send(request));
             }
         });
-        return scheduler.firstOf(scheduler.now() + BRIEF_MS, outcome);
+        return outcome;
     }
 
     private void finish(Lease lease, Mode mode, Outcome outcome, CompletableFuture<Boolean> result) {
@@ -68,8 +77,9 @@ final class Release {
             result.completeExceptionally(Errors.of(outcome));
         } else {
             if (reason.isEmpty()) {
-                leases.warn(
-                        "Releasing the " + target + " failed, so its lease will expire: " + Errors.describe(outcome));
+                String consequence =
+                        isRetried(outcome) ? "and is retried in the background" : "so its lease will expire";
+                leases.warn("Releasing the " + target + " failed, " + consequence + ": " + Errors.describe(outcome));
             }
             result.complete(true);
         }
@@ -85,22 +95,31 @@ final class Release {
     }
 
     private CompletableFuture<Outcome> send(Request request) {
+        return send(request, () -> send(request));
+    }
+
+    private CompletableFuture<Outcome> send(Request request, Supplier<CompletableFuture<Outcome>> retry) {
         var outcome = leases.cluster()
                 .call(request, response -> response.isTrue("released") || response.isTrue("ended"))
                 .outcome();
         scheduler.always(outcome, () -> {
-            // A lock in a session does not expire, so its release is retried while the session is open.
-            if (Futures.join(outcome) instanceof Outcome.Failure && session != null && session.isInForce()) {
-                repeatLater(request);
+            if (isRetried(Futures.join(outcome))) {
+                later(retry);
             }
         });
         return outcome;
     }
 
-    private void repeatLater(Request request) {
+    /** A lock in a session does not expire, and the lease of a ShedLock job can block its next runs for hours. */
+    private boolean isRetried(Outcome outcome) {
+        return outcome instanceof Outcome.Failure
+                && (session != null ? session.isInForce() : scheduler.now() < retryUntil);
+    }
+
+    private void later(Supplier<CompletableFuture<Outcome>> send) {
         scheduler.at(scheduler.now() + BRIEF_MS, () -> {
             if (!leases.isClosing()) {
-                leases.finishBeforeClose(send(request));
+                leases.finishBeforeClose(send.get());
             }
         });
     }

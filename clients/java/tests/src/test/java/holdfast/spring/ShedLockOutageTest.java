@@ -12,6 +12,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import holdfast.client.Hold;
 import holdfast.client.Holdfast;
+import holdfast.client.InMemoryCluster;
 import holdfast.client.LockOptions;
 import holdfast.client.LossReason;
 import holdfast.spring.shedlock.HoldfastLockProvider;
@@ -45,7 +46,7 @@ class ShedLockOutageTest {
     }
 
     private SimpleLock lockPastItsDeadline(Duration atLeast) {
-        SimpleLock lock = lock(new HoldfastLockProvider(client, ofHours(1), ""), ofDays(7), atLeast)
+        SimpleLock lock = lock(new HoldfastLockProvider(client, ofHours(1), "").shortLease(), ofDays(7), atLeast)
                 .orElseThrow();
         skippedNanos.addAndGet(ofHours(1).toNanos());
         assertThatThrownBy(Hold.current()::check).hasMessageContaining("deadline");
@@ -60,7 +61,7 @@ class ShedLockOutageTest {
     void onlyAJobKeepsItsLockThroughALostQuorum() throws Exception {
         try (var nodes = new Nodes(3);
                 var locks = nodes.client()) {
-            var provider = new HoldfastLockProvider(locks);
+            var provider = new HoldfastLockProvider(locks).shortLease();
             SimpleLock job = lock(provider, ofHours(12), ZERO).orElseThrow();
             Hold hold = Hold.current();
             Hold plain = locks.lock("plain", LockOptions.ttl(ofSeconds(14)));
@@ -103,9 +104,9 @@ class ShedLockOutageTest {
     }
 
     @Test
-    void underShedLocksContractTheLeaseEndsWithTheMaximum() {
-        SimpleLock job = lock(new HoldfastLockProvider(client).keepUntilLockAtMostFor(), ofHours(12), ZERO)
-                .orElseThrow();
+    void byDefaultTheLeaseEndsWithTheMaximum() {
+        SimpleLock job =
+                lock(new HoldfastLockProvider(client), ofHours(12), ZERO).orElseThrow();
         assertThat(expiresIn()).isBetween(ofHours(11), ofHours(12));
         skippedNanos.addAndGet(ofHours(5).toNanos());
         eventually(() -> expiresIn().toHours() == 6);
@@ -117,11 +118,47 @@ class ShedLockOutageTest {
     }
 
     @Test
-    void bothSettingsWorkTogether() {
+    void aMaximumOfSeveralDaysIsRenewedBeyondItsFirstLease() {
+        SimpleLock job =
+                lock(new HoldfastLockProvider(client), ofHours(60), ZERO).orElseThrow();
+        Hold hold = Hold.current();
+        for (int round = 0; round < 2; round++) {
+            skippedNanos.addAndGet(ofHours(22).toNanos());
+            eventually(() -> hold.timeLeft().toHours() >= 15);
+        }
+        assertThat(expiresIn()).isBetween(ofHours(15), ofHours(16));
+        job.unlock();
+    }
+
+    @Test
+    void aJobThatEndsDuringAnOutageFreesItsLockAfterwards() {
+        try (var cluster = new InMemoryCluster()) {
+            Holdfast locks = cluster.client();
+            SimpleLock job =
+                    lock(new HoldfastLockProvider(locks), ofHours(12), ZERO).orElseThrow();
+            cluster.setReachable(false);
+            job.unlock();
+            cluster.setReachable(true);
+            eventually(() -> !locks.state(name).isHeld());
+        }
+    }
+
+    @Test
+    void thePropertyChoosesTheShortLease() {
         Contexts.runner()
-                .withPropertyValues(
-                        "holdfast.shedlock.keep-until-lock-at-most-for=true",
-                        "holdfast.shedlock.interrupt-on-loss=true")
+                .withPropertyValues("holdfast.shedlock.keep-until-lock-at-most-for=false")
+                .run(context -> {
+                    SimpleLock job = lock(context.getBean(LockProvider.class), ofDays(400), ZERO)
+                            .orElseThrow();
+                    assertThat(expiresIn()).isLessThanOrEqualTo(ofMinutes(1));
+                    job.unlock();
+                });
+    }
+
+    @Test
+    void aForcedReleaseInterruptsAJobWithTheDefaultLease() {
+        Contexts.runner()
+                .withPropertyValues("holdfast.shedlock.interrupt-on-loss=true")
                 .run(context -> {
                     SimpleLock job = lock(context.getBean(LockProvider.class), ofHours(12), ZERO)
                             .orElseThrow();

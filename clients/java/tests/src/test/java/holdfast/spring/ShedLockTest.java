@@ -54,10 +54,10 @@ class ShedLockTest {
     }
 
     @Test
-    void aLongLockHasAShortLeaseAndAFence() {
+    void aLockOfOverADayHasTheLongestLeaseAndAFence() {
         SimpleLock lock = lock(ofDays(400), ZERO).orElseThrow();
         Holder holder = client.state(name).holders().get(0);
-        assertThat(holder.expiresIn()).isLessThanOrEqualTo(ofSeconds(10));
+        assertThat(holder.expiresIn()).isBetween(ofHours(23), ofDays(1));
         assertThat(holder.fence()).isEqualTo(Hold.current().fence());
         assertThat(isFree()).isFalse();
         lock.unlock();
@@ -92,6 +92,12 @@ class ShedLockTest {
     void theMinimumOutlastsTheUnlock(Duration atLeast) {
         lock(ofDays(7), atLeast).orElseThrow().unlock();
         assertThat(isFree()).isFalse();
+    }
+
+    @Test
+    void theLockIsFreeAfterTheMinimumAlthoughItsLeaseIsLonger() {
+        lock(ofHours(12), ofSeconds(1)).orElseThrow().unlock();
+        eventually(this::isFree);
     }
 
     @ParameterizedTest

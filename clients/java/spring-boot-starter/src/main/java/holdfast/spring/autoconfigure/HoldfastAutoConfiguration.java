@@ -110,8 +110,8 @@ public class HoldfastAutoConfiguration {
                 Holdfast client, HoldfastProperties properties, ShedLockProperties jobs) {
             var provider = new HoldfastLockProvider(
                     client, properties.ttl(), properties.shedlock().prefix());
-            if (jobs.keepUntilLockAtMostFor()) {
-                provider = provider.keepUntilLockAtMostFor();
+            if (!jobs.keepUntilLockAtMostFor()) {
+                provider = provider.shortLease();
             }
             return jobs.interruptOnLoss() ? provider.interruptOnLoss() : provider;
         }

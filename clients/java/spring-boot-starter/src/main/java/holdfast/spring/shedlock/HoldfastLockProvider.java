@@ -10,18 +10,17 @@ import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 
 /**
- * ShedLock's {@code LockProvider}. A job's lock is a short lease that is renewed for up to {@code lockAtMostFor}, so a
- * killed instance frees it in seconds. The job gets its fencing token from {@code Hold.current()}.
+ * ShedLock's {@code LockProvider}. As with other providers, a job keeps its lock until {@code lockAtMostFor}, even if
+ * its instance is unresponsive or killed. The job gets its fencing token from {@code Hold.current()}.
  *
- * <p>A ShedLock job keeps running if its lock is lost. During an outage, the hold therefore reports the loss, but the
- * client keeps renewing until the cluster rejects a renewal.
+ * <p>A lease lasts at most 24 h, so a longer {@code lockAtMostFor} is covered by renewals.
  */
 public final class HoldfastLockProvider implements ExtensibleLockProvider {
     private final Holdfast client;
     private final JobHold.Settings settings;
     private final String prefix;
 
-    /** Creates a provider with a lease of 10 s. */
+    /** Creates a provider without a prefix, whose {@link #shortLease} is 10 s. */
     public HoldfastLockProvider(Holdfast client) {
         this(client, Duration.ofSeconds(10), "");
     }
@@ -29,11 +28,11 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
     /**
      * Creates a provider.
      *
-     * @param ttl how long a lock outlives a killed instance
+     * @param ttl the length of the {@link #shortLease}, which has no effect unless you choose that
      * @param prefix is prepended to each job's name, to separate applications that share a cluster
      */
     public HoldfastLockProvider(Holdfast client, Duration ttl, String prefix) {
-        this(client, new JobHold.Settings(ttl, Renewal.PAST_DEADLINE, false), prefix);
+        this(client, new JobHold.Settings(ttl, Renewal.WHOLE_LIMIT, false), prefix);
     }
 
     private HoldfastLockProvider(Holdfast client, JobHold.Settings settings, String prefix) {
@@ -42,13 +41,19 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
         this.prefix = prefix;
     }
 
-    /**
-     * Returns a provider with ShedLock's own contract: an unresponsive or killed instance keeps its lock until
-     * {@code lockAtMostFor}, up to 24 h.
-     */
+    /** Returns a provider whose locks last until {@code lockAtMostFor}, which is the default. */
     public HoldfastLockProvider keepUntilLockAtMostFor() {
-        return new HoldfastLockProvider(
-                client, new JobHold.Settings(settings.ttl(), Renewal.WHOLE_LIMIT, settings.interruptsOnLoss()), prefix);
+        return with(Renewal.WHOLE_LIMIT);
+    }
+
+    /**
+     * Returns a provider whose locks are short leases, which are renewed for up to {@code lockAtMostFor}. A killed
+     * instance then frees its lock in seconds, but so does a disconnected instance whose job is still running.
+     *
+     * <p>During an outage, the hold reports a loss, but the client keeps renewing until the cluster rejects a renewal.
+     */
+    public HoldfastLockProvider shortLease() {
+        return with(Renewal.PAST_DEADLINE);
     }
 
     /** Returns a provider that interrupts a job's thread when its hold reports a loss. */
@@ -59,6 +64,11 @@ public final class HoldfastLockProvider implements ExtensibleLockProvider {
     @Override
     public Optional<SimpleLock> lock(LockConfiguration configuration) {
         return JobHold.tryTake(client, prefix + configuration.getName(), settings, configuration, Handle::new);
+    }
+
+    private HoldfastLockProvider with(Renewal renewal) {
+        return new HoldfastLockProvider(
+                client, new JobHold.Settings(settings.ttl(), renewal, settings.interruptsOnLoss()), prefix);
     }
 
     /** An unlock or a successful extension makes a handle invalid. */
