@@ -63,6 +63,7 @@ final class Acquirer {
 
     private <T> T run(Target target, Options options, Attempt.Blocker blocker, Function<Lease, T> wrap)
             throws InterruptedException {
+        long callBegan = leases.scheduler().now();
         target.checkSupports(options);
         List<Lease> current = CurrentHolds.innermostFirst()
                 .map(Hold::lease)
@@ -73,8 +74,8 @@ final class Acquirer {
                     .filter(name -> !options.acceptsAnyLimitOf(name)) // Only the cluster knows how many permits fit.
                     .forEach(name -> refuseWaitForItself(name, options.shareOf(name), current));
         }
-        var attempt =
-                new Attempt(leases, waitLimits, settings.longPollMs(), target, withDefaults(options, current), blocker);
+        var attempt = new Attempt(
+                leases, waitLimits, settings.longPollMs(), target, withDefaults(options, current), blocker, callBegan);
         boolean isObserved = !target.isSession() && !settings.listeners().isEmpty();
         long began = System.nanoTime();
         Lease lease = isObserved ? observeAttempt(attempt, options.metricsPattern(), began) : attempt.run();

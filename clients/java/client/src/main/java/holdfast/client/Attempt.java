@@ -10,6 +10,7 @@ import holdfast.client.internal.failover.Outcome;
 import holdfast.client.internal.failover.Outcome.Failure;
 import holdfast.client.internal.failover.Retries;
 import holdfast.client.internal.http.Json;
+import holdfast.client.internal.http.Request;
 import java.util.ArrayList;
 import java.util.HexFormat;
 import java.util.List;
@@ -43,6 +44,7 @@ final class Attempt {
     private final long longPollMs;
     private final Target target;
     private final Blocker blocker;
+    private final long callBegan;
     private final long waitEnd;
     private final long deadline;
     private final Retries retries;
@@ -62,7 +64,14 @@ final class Attempt {
         void await(CompletableFuture<?> future) throws InterruptedException;
     }
 
-    Attempt(Leases leases, WaitLimits limits, long longPollMs, Target target, Options options, Blocker blocker) {
+    Attempt(
+            Leases leases,
+            WaitLimits limits,
+            long longPollMs,
+            Target target,
+            Options options,
+            Blocker blocker,
+            long callBegan) {
         this.leases = leases;
         this.cluster = leases.cluster();
         this.scheduler = leases.scheduler();
@@ -71,6 +80,7 @@ final class Attempt {
         this.target = target;
         this.options = options;
         this.blocker = blocker;
+        this.callBegan = callBegan;
         this.waitEnd = scheduler.now() + options.waitMs();
         this.deadline = Math.max(options.waitMs() > 0 ? waitEnd + GRACE_MS : 0, scheduler.now() + cluster.timeoutMs());
         this.retries = new Retries(cluster);
@@ -153,7 +163,7 @@ final class Attempt {
         long until = scheduler.now() + cluster.timeoutMs();
         while (true) {
             newToken();
-            Call call = cluster.call(target.acquire(token, options, 0), target.grantFor(token), until);
+            Call call = cluster.call(request(0), target.grantFor(token), until);
             Outcome outcome = outcomeOf(call);
             inDoubt = outcome instanceof Failure failure
                     ? failure.mayHaveHappened()
@@ -195,8 +205,7 @@ final class Attempt {
         while (true) {
             Node node = cluster.current();
             long waitMs = Math.min(Math.max(waitEnd - scheduler.now(), 0), longPollMs + RESEND_MARGIN_MS);
-            Exchange exchange =
-                    node.exchange(retries.tryOf(target.acquire(token, options, waitMs)), target.grantFor(token));
+            Exchange exchange = node.exchange(retries.tryOf(request(waitMs)), target.grantFor(token));
             exchanges.removeIf(it -> it.outcome().isDone());
             exchanges.add(exchange);
             scheduler.execute(exchange);
@@ -215,6 +224,13 @@ final class Attempt {
                 return outcome;
             }
         }
+    }
+
+    private Request request(long waitMs) {
+        Request request = target.acquire(token, options, waitMs);
+        return options.isTolerant() && target.kind() == Target.Kind.LOCK
+                ? request.reporting(() -> Math.max(scheduler.now() - callBegan, 0))
+                : request;
     }
 
     /** Returns the outcome of a waiting request, or null when it is time to replace the request. */

@@ -12,6 +12,8 @@ import org.jspecify.annotations.Nullable;
  * @param seq the event's sequence number in the cluster
  * @param cause why a hold or a wait ended
  * @param metadata the holder's metadata, or the leader's value
+ * @param done whether a {@linkplain LockOptions#oncePer scheduled run} was completed, in the event that ends its hold.
+ *     It is null in other events, and below cluster version 9
  */
 public record LockEvent(
         String kind,
@@ -21,7 +23,8 @@ public record LockEvent(
         long fence,
         String cause,
         List<Integer> slots,
-        @Nullable Object metadata) {
+        @Nullable Object metadata,
+        @Nullable Boolean done) {
     static LockEvent of(Json event) {
         return new LockEvent(
                 event.text("event"),
@@ -31,6 +34,7 @@ public record LockEvent(
                 event.number("fence"),
                 event.text("cause"),
                 event.integers("slots"),
-                event.get("metadata"));
+                event.get("metadata"),
+                event.has("done") ? event.isTrue("done") : null);
     }
 }

@@ -66,10 +66,14 @@ public sealed interface LockOptions permits Options {
     /**
      * Makes the hold one run of a schedule that all machines share, such as a cron expression. After
      * {@link Hold#complete}, others get {@link AlreadyDoneException} for the interval, less a tolerance for jitter.
+     * That period begins with its first call, whether or not that attempt succeeds.
      */
     LockOptions oncePer(Duration interval);
 
-    /** Works like {@link #oncePer} without the tolerance, for timers that started at different times. */
+    /**
+     * Works like {@link #oncePer} without the tolerance, and counts from the start of the completed run. Use it for
+     * timers that started at different times, and for rate limits.
+     */
     LockOptions strictlyOncePer(Duration interval);
 
     /** Attaches the lock to a session, instead of giving it its own TTL. */

@@ -21,6 +21,7 @@ final class Options implements LockOptions, Renewal.Option {
     private final Map<String, Share> sharesByName = new HashMap<>();
     private Share share = Share.EXCLUSIVE;
     private boolean acceptsAnyLimit;
+    private boolean isTolerant;
     private OptionalLong waitMs = OptionalLong.empty();
     private @Nullable Lease session;
     private String pattern = "other";
@@ -96,12 +97,13 @@ final class Options implements LockOptions, Renewal.Option {
     public Options oncePer(Duration interval) {
         long intervalMs = Limits.millis("The interval", interval, 1, Limits.YEAR_MS);
         long toleranceMs = Math.max(intervalMs / 10, Math.min(intervalMs / 4, 60_000));
-        return strictlyOncePer(Duration.ofMillis(intervalMs - toleranceMs));
+        return strictlyOncePer(Duration.ofMillis(intervalMs - toleranceMs)).copy(it -> it.isTolerant = true);
     }
 
     @Override
     public Options strictlyOncePer(Duration interval) {
-        return with("once", Map.of("period_ms", Limits.millis("The interval", interval, 1, Limits.YEAR_MS)));
+        return with("once", Map.of("period_ms", Limits.millis("The interval", interval, 1, Limits.YEAR_MS)))
+                .copy(it -> it.isTolerant = false);
     }
 
     @Override
@@ -153,6 +155,11 @@ final class Options implements LockOptions, Renewal.Option {
         return fields.containsKey("once");
     }
 
+    /** Whether the interval has a tolerance. Its period then begins with the first call instead of the grant. */
+    boolean isTolerant() {
+        return isTolerant;
+    }
+
     @Nullable
     Lease sessionLease() {
         return session;
@@ -172,6 +179,7 @@ final class Options implements LockOptions, Renewal.Option {
         copy.sharesByName.putAll(sharesByName);
         copy.share = share;
         copy.acceptsAnyLimit = acceptsAnyLimit;
+        copy.isTolerant = isTolerant;
         copy.waitMs = waitMs;
         copy.session = session;
         copy.pattern = pattern;

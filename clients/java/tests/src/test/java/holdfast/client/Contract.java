@@ -11,6 +11,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import java.io.IOException;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
@@ -160,6 +161,18 @@ abstract class Contract {
                 .isInstanceOf(IOException.class);
         assertThat(others.runOnce(name, ofHours(1), Hold::check)).isTrue();
         assertThat(locks.runOnce(name, ofHours(1), Hold::check)).isFalse();
+    }
+
+    @Test
+    void theEventThatEndsARunSaysWhetherItWasCompleted() throws Exception {
+        Watch watch = others.watch(name);
+        locks.lock(name).complete();
+        locks.lock(name, PLAIN.oncePer(ofHours(1))).close();
+        locks.lock(name, PLAIN.oncePer(ofHours(1))).complete();
+        for (Boolean done : Arrays.asList(null, false, true)) {
+            assertThat(watch.take().done()).isNull();
+            assertThat(watch.take().done()).isEqualTo(done);
+        }
     }
 
     @Test

@@ -7,11 +7,15 @@ import static java.time.Duration.ofMinutes;
 import static java.time.Duration.ofSeconds;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.api.Assertions.catchThrowableOfType;
 
 import holdfast.testbed.Nodes;
+import java.time.Duration;
 import java.util.Map;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 class InMemoryClusterTest extends Contract {
     @AutoClose
@@ -59,6 +63,45 @@ class InMemoryClusterTest extends Contract {
         assertThat(standby.get()).isFalse();
         assertThat(plain.get()).isGreaterThan(slow.fence());
         assertThat(nextTick.get()).isTrue();
+    }
+
+    @ParameterizedTest
+    @ValueSource(booleans = {false, true})
+    void aRetryKeepsThePeriodOfTheAttemptThatFailed(boolean isLost) throws Exception {
+        LockOptions hourly = PLAIN.oncePer(ofHours(1));
+        Hold failed = locks.lock(name, hourly);
+        cluster.advance(ofMinutes(20));
+        if (isLost) {
+            cluster.lose(name);
+        } else {
+            failed.close();
+        }
+        others.lock(name, hourly).complete();
+        assertThat(nextIn(hourly)).isBetween(ofMinutes(33), ofMinutes(34));
+        assertThat(nextIn(PLAIN.strictlyOncePer(ofHours(1)))).isBetween(ofMinutes(53), ofMinutes(54));
+        cluster.advance(ofMinutes(40));
+        assertThat(locks.runOnce(name, hourly, Hold::check)).isTrue();
+    }
+
+    @Test
+    void aStrictPeriodCountsFromTheSuccessfulGrant() throws Exception {
+        LockOptions strict = PLAIN.oncePer(ofHours(1)).strictlyOncePer(ofHours(1));
+        locks.lock(name, strict).close();
+        cluster.advance(ofMinutes(20));
+        locks.lock(name, strict).complete();
+        assertThat(nextIn(PLAIN.oncePer(ofHours(1)))).isGreaterThan(ofMinutes(59));
+    }
+
+    @Test
+    void aFailedAttemptWithAnotherIntervalDoesNotShortenThePeriod() throws Exception {
+        locks.lock(name, PLAIN.oncePer(ofHours(1))).close();
+        locks.lock(name, PLAIN.oncePer(ofHours(10))).complete();
+        assertThat(nextIn(PLAIN.oncePer(ofHours(10)))).isGreaterThan(ofHours(8));
+    }
+
+    private Duration nextIn(LockOptions options) {
+        return catchThrowableOfType(AlreadyDoneException.class, () -> locks.lock(name, options))
+                .nextIn();
     }
 
     @Test

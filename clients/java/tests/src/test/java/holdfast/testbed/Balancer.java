@@ -12,6 +12,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
+import java.util.regex.Pattern;
 
 /** A TCP load balancer that can forget its connections. */
 public final class Balancer implements AutoCloseable {
@@ -64,6 +65,10 @@ public final class Balancer implements AutoCloseable {
 
     public long count(String text) {
         return traffic.stream().filter(it -> it.contains(text)).count();
+    }
+
+    public long count(Pattern pattern) {
+        return traffic.stream().filter(pattern.asPredicate()).count();
     }
 
     private boolean copy(Socket from, Socket to) throws IOException, InterruptedException {

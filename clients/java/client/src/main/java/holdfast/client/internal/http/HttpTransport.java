@@ -16,6 +16,7 @@ import java.util.Base64;
 import java.util.List;
 import java.util.concurrent.Flow;
 import java.util.function.Consumer;
+import java.util.function.LongSupplier;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import org.jspecify.annotations.Nullable;
@@ -79,7 +80,6 @@ public final class HttpTransport implements Transport {
 
     private Response exchange(Endpoint endpoint, Request request, BodyHandler<String> handler)
             throws IOException, InterruptedException {
-        HttpRequest message = message(endpoint, request);
         // A proxy resolves the name itself.
         Resolver.Choice choice = pools.hasProxy() ? Resolver.Choice.BY_NAME : resolver.resolve(endpoint, request);
         var untried = new ArrayDeque<>(choice.routes());
@@ -87,7 +87,7 @@ public final class HttpTransport implements Transport {
             Route route = untried.remove();
             Pool pool = pools.retain(request.lane(), route, tls == null ? null : tls.get());
             try {
-                HttpResponse<String> response = pool.send(route.direct(message), handler);
+                HttpResponse<String> response = pool.send(route.direct(message(endpoint, request)), handler);
                 pools.noteResponse();
                 return new Response(response.statusCode(), Json.parse(response.body()), choice.isGuess());
             } catch (ConnectException e) {
@@ -106,6 +106,10 @@ public final class HttpTransport implements Transport {
         if (!request.body().isEmpty()) {
             message.header("Content-Type", "application/json");
             message.POST(HttpRequest.BodyPublishers.ofString(Json.write(request.body())));
+        }
+        LongSupplier elapsedMs = request.elapsedMs();
+        if (elapsedMs != null) {
+            message.header("Holdfast-Elapsed-Ms", Long.toString(elapsedMs.getAsLong()));
         }
         String userInfo = endpoint.userInfo();
         if (apiKey != null) {

@@ -5,6 +5,7 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.OptionalLong;
 
 /** A token's wait for one lock, and then its hold. */
 final class Claim {
@@ -12,6 +13,8 @@ final class Claim {
     final Json request;
     /** The part of the request that has the mode and the permits. */
     final Json share;
+    /** When the application called. Only a request with a tolerant interval has this time. */
+    final OptionalLong calledAt;
 
     Object value;
     long ttlMs;
@@ -19,13 +22,18 @@ final class Claim {
     long arrivedAt;
     long grantedAt;
     long expiresAtRealTime;
+    /** The end of the period that this hold runs for, if it has a call time. */
+    long periodEnd;
+
     List<Integer> slots = List.of();
     boolean isReleasing;
+    boolean isDone;
 
-    Claim(String name, Json request, Json share) {
+    Claim(String name, Json request, Json share, OptionalLong calledAt) {
         this.name = name;
         this.request = request;
         this.share = share;
+        this.calledAt = calledAt;
         this.value = Objects.requireNonNullElse(
                 request.get("value"), request.object("metadata").fields());
         this.ttlMs = request.has("ttl_ms") ? request.number("ttl_ms") : 30_000;
@@ -41,6 +49,14 @@ final class Claim {
 
     boolean isGranted() {
         return fence > 0;
+    }
+
+    boolean isOnce() {
+        return request.has("once");
+    }
+
+    long periodMs() {
+        return request.object("once").number("period_ms");
     }
 
     boolean isShared() {

@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
@@ -23,7 +24,7 @@ final class LockTable {
 
     private final Map<String, Rejection> endingsByToken = new HashMap<>();
     private final Map<String, Long> delayEnds = new HashMap<>();
-    private final Map<String, Claim> completedRuns = new HashMap<>();
+    private final Periods periods = new Periods();
     private final List<Json> events = new ArrayList<>();
 
     long realTime() {
@@ -105,7 +106,9 @@ final class LockTable {
     }
 
     void complete(Claim claim) {
-        completedRuns.put(claim.name, claim);
+        if (claim.isOnce()) {
+            periods.complete(claim, now());
+        }
     }
 
     void release(Claim claim) {
@@ -145,7 +148,10 @@ final class LockTable {
     }
 
     void emit(String kind, Claim claim, String cause) {
-        Map<String, Object> event = claim.describe();
+        emit(kind, claim.describe(), cause);
+    }
+
+    private void emit(String kind, Map<String, Object> event, String cause) {
         event.putAll(Map.of("event", kind, "seq", events.size() + 1, "cause", cause));
         events.add(new Json(event));
     }
@@ -161,21 +167,13 @@ final class LockTable {
         }
     }
 
-    /** Dismisses a claim that arrived before the end of the completed run's period, even if that end has passed. */
     private boolean refuseIfDone(Claim claim) {
-        Claim run = completedRuns.get(claim.name);
-        if (run == null || !claim.request.has("once")) {
-            return false;
+        Optional<Rejection> rejection = periods.rejectionOf(claim, now());
+        if (rejection.isPresent()) {
+            claims.remove(claim);
+            endingsByToken.put(claim.token(), rejection.get());
         }
-        long periodEnd = run.grantedAt + run.request.object("once").number("period_ms");
-        if (claim.arrivedAt >= periodEnd) {
-            return false;
-        }
-        long nextInMs = Math.max(periodEnd - now(), 0);
-        claims.remove(claim);
-        endingsByToken.put(
-                claim.token(), new Rejection("already_done", Map.of("owner", run.owner(), "next_in_ms", nextInMs)));
-        return true;
+        return rejection.isPresent();
     }
 
     private boolean isGrantable(Claim claim) {
@@ -202,12 +200,18 @@ final class LockTable {
         claim.fence = ++lastFence;
         claim.grantedAt = now();
         claim.expiresAtRealTime = realTime() + claim.ttlMs;
+        periods.granted(claim);
         emit("acquired", claim, "");
     }
 
     private void end(Claim claim, String kind, String code) {
         claims.remove(claim);
         endingsByToken.putIfAbsent(claim.token(), new Rejection(code));
-        emit(kind, claim, kind);
+        periods.ended(claim);
+        Map<String, Object> event = claim.describe();
+        if (claim.isOnce()) {
+            event.put("done", claim.isDone);
+        }
+        emit(kind, event, kind);
     }
 }

@@ -17,6 +17,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.OptionalLong;
 import java.util.Set;
+import java.util.function.LongSupplier;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
@@ -55,7 +56,7 @@ public final class MemoryTransport implements Transport {
         update();
         Route route = Route.of(request);
         try {
-            return respond(200, request.body().isEmpty() ? read(route) : write(route, new Json(request.body())));
+            return respond(200, request.body().isEmpty() ? read(route) : write(route, request));
         } catch (Rejection e) {
             return respond(409, e.problem());
         } finally {
@@ -126,7 +127,8 @@ public final class MemoryTransport implements Transport {
         return state;
     }
 
-    private Map<String, Object> write(Route route, Json body) throws IOException, InterruptedException {
+    private Map<String, Object> write(Route route, Request request) throws IOException, InterruptedException {
+        var body = new Json(request.body());
         checkSize(body, "metadata");
         checkSize(body, "value");
         if (route.collection().equals("sessions")) {
@@ -134,7 +136,7 @@ public final class MemoryTransport implements Transport {
         }
         String token = body.text("token");
         return switch (route.action().isEmpty() ? route.collection() : route.action()) {
-            case "acquire", "campaign" -> acquire(route.name(), token, body);
+            case "acquire", "campaign" -> acquire(route.name(), token, body, callTime(request));
             case "renew" -> renew(token, body);
             case "release", "resign" -> release(token, body);
             case "proclaim" -> proclaim(token, body);
@@ -156,15 +158,21 @@ public final class MemoryTransport implements Transport {
                 body.text("token"), token -> Map.of("id", id, "token", token, "ttl_ms", body.number("ttl_ms")));
     }
 
-    private Map<String, Object> acquire(String name, String token, Json body) throws IOException, InterruptedException {
+    private OptionalLong callTime(Request request) {
+        LongSupplier elapsedMs = request.elapsedMs();
+        return elapsedMs == null ? OptionalLong.empty() : OptionalLong.of(table.now() - elapsedMs.getAsLong());
+    }
+
+    private Map<String, Object> acquire(String name, String token, Json body, OptionalLong calledAt)
+            throws IOException, InterruptedException {
         table.checkNotEnded(token);
         if (table.claimsOf(token).isEmpty()) {
             table.add(
                     body.has("locks")
                             ? body.objects("locks").stream()
-                                    .map(it -> new Claim(it.text("name"), body, it))
+                                    .map(it -> new Claim(it.text("name"), body, it, calledAt))
                                     .toList()
-                            : List.of(new Claim(name, body, body)));
+                            : List.of(new Claim(name, body, body, calledAt)));
         }
         long waitEnd = table.realTime() + body.number("wait_ms");
         while (!table.liveClaimsOf(token).get(0).isGranted()) {
