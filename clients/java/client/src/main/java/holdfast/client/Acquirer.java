@@ -20,6 +20,11 @@ final class Acquirer {
     private final Settings settings;
     private final WaitLimits waitLimits;
 
+    /** All attempts of one call, which the listeners see as one. */
+    private interface Acquisition {
+        Lease run() throws InterruptedException;
+    }
+
     Acquirer(Leases leases, Queries queries, Settings settings) {
         this.leases = leases;
         this.queries = queries;
@@ -74,11 +79,16 @@ final class Acquirer {
                     .filter(name -> !options.acceptsAnyLimitOf(name)) // Only the cluster knows how many permits fit.
                     .forEach(name -> refuseWaitForItself(name, options.shareOf(name), current));
         }
-        var attempt = new Attempt(
-                leases, waitLimits, settings.longPollMs(), target, withDefaults(options, current), blocker, callBegan);
+        Options chosen = withDefaults(options, current);
+        Function<Options, Attempt> attempts =
+                it -> new Attempt(leases, waitLimits, settings.longPollMs(), target, it, blocker, callBegan);
+        Acquisition acquisition = options.waitsForCrash()
+                ? () -> new CrashWait(settings.crashWaitMaxMs(), fence -> isOwn(target.name(), fence))
+                        .run(chosen, attempts)
+                : () -> attempts.apply(chosen).run();
         boolean isObserved = !target.isSession() && !settings.listeners().isEmpty();
         long began = System.nanoTime();
-        Lease lease = isObserved ? observeAttempt(attempt, options.metricsPattern(), began) : attempt.run();
+        Lease lease = isObserved ? observeAttempt(acquisition, options.metricsPattern(), began) : acquisition.run();
         try {
             if (isObserved) {
                 observeLease(lease, options.metricsPattern(), began);
@@ -104,6 +114,14 @@ final class Acquirer {
             return result.with("session", session.target().name()).with("session_token", session.token());
         }
         return options.fields().has("ttl_ms") ? result : result.with("ttl_ms", settings.ttlMs());
+    }
+
+    /** Whether this client, or a {@code holdfast lock} around this process, has this hold. */
+    private boolean isOwn(String name, long fence) {
+        return settings.enclosingHolds().lines().anyMatch((fence + " " + name)::equals)
+                || leases.holds()
+                        .filter(it -> it.target().names().contains(name) && it.isInForce())
+                        .anyMatch(it -> it.grantOf(name).number("fence") == fence);
     }
 
     private void refuseWaitForItself(String name, Share wanted, List<Lease> current) {
@@ -143,9 +161,9 @@ final class Acquirer {
         }
     }
 
-    private Lease observeAttempt(Attempt attempt, String pattern, long began) throws InterruptedException {
+    private Lease observeAttempt(Acquisition acquisition, String pattern, long began) throws InterruptedException {
         try {
-            return attempt.run();
+            return acquisition.run();
         } catch (RuntimeException | InterruptedException e) {
             tell(it -> it.onNotAcquired(pattern, since(began), e));
             throw e;

@@ -193,12 +193,18 @@ final class Attempt {
             }
             boolean startsOver = endedUnseen(outcome)
                     ? scheduler.now() < deadline
-                    : Errors.isBusy(outcome) && scheduler.now() < waitEnd;
+                    : isWorthRetrying(outcome) && scheduler.now() < waitEnd;
             if (!startsOver) {
                 return outcome;
             }
             pause(0);
         }
+    }
+
+    /** A full queue ends a wait that the caller did not ask for. */
+    private boolean isWorthRetrying(Outcome outcome) {
+        return Errors.isBusy(outcome)
+                && !(options.waitsForCrash() && outcome.code().equals("queue_full"));
     }
 
     private Outcome waitWithToken() throws InterruptedException {

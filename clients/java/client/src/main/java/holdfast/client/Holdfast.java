@@ -119,6 +119,10 @@ public final class Holdfast implements AutoCloseable {
      * Runs a job unless it is running or already done. A run that throws does not count. With
      * {@link LockOptions#maxWait}, the call waits for another machine's run, and takes over if that fails.
      *
+     * <p>Without {@code maxWait} or {@link LockOptions#minHold}, the call waits once for the holder's remaining lease,
+     * plus its own {@link LockOptions#delay} and 2 s, in case the holder has crashed. It does not wait if that would
+     * take over a minute, or if this client is the holder.
+     *
      * <p>A job that may have seen the stop signal of a closing client, or whose thread is interrupted when it returns,
      * counts only if it calls {@link Hold#complete}.
      *
@@ -127,7 +131,7 @@ public final class Holdfast implements AutoCloseable {
      */
     public <E extends Exception> boolean runOnce(String name, LockOptions options, Job<E> job)
             throws E, InterruptedException {
-        Options chosen = Options.of(options).orNoWait();
+        Options chosen = Options.of(options).orCrashWait();
         if (!chosen.isOnce()) {
             throw new IllegalArgumentException("runOnce requires the oncePer or strictlyOncePer option");
         }

@@ -12,7 +12,8 @@ import java.util.stream.Stream;
 /**
  * An in-memory cluster for unit tests. It provides real clients that use no network, so you do not need to mock them.
  *
- * <p>It has no access policy, and does not detect deadlocks among several callers.
+ * <p>It has no access policy, and does not detect deadlocks among several callers. So that tests do not sleep,
+ * {@link Holdfast#runOnce} does not wait for a holder that may have crashed.
  */
 public final class InMemoryCluster implements AutoCloseable {
     private final MemoryTransport transport = new MemoryTransport();

@@ -13,6 +13,7 @@ public final class LockBusyException extends HoldfastException {
     private final @Nullable Holder holder;
     private final int queueLength;
     private final Duration waited;
+    private final Duration delayLeft;
 
     /** Creates an exception with no wait and no known holder, for example for a mock in a test. */
     public LockBusyException(String name) {
@@ -21,7 +22,7 @@ public final class LockBusyException extends HoldfastException {
 
     /** Creates the exception with all its details. */
     public LockBusyException(String name, @Nullable Holder holder, int queueLength, Duration waited) {
-        this(name, holder, queueLength, waited, "is busy");
+        this(name, holder, queueLength, waited, Duration.ZERO, "is busy");
     }
 
     LockBusyException(String name, Json problem, Duration waited) {
@@ -30,15 +31,23 @@ public final class LockBusyException extends HoldfastException {
                 problem.has("holder") ? Holder.of(problem.object("holder")) : null,
                 (int) problem.number("queue_length"),
                 waited,
+                problem.duration("delay_ms"),
                 obstacle(problem));
     }
 
-    private LockBusyException(String name, @Nullable Holder holder, int queueLength, Duration waited, String obstacle) {
+    private LockBusyException(
+            String name,
+            @Nullable Holder holder,
+            int queueLength,
+            Duration waited,
+            Duration delayLeft,
+            String obstacle) {
         super("The lock \"" + name + "\" " + (holder == null ? obstacle : heldBy(holder)) + advice(waited));
         this.name = name;
         this.holder = holder;
         this.queueLength = queueLength;
         this.waited = waited;
+        this.delayLeft = delayLeft;
     }
 
     /** Returns the name of the busy lock. */
@@ -59,6 +68,10 @@ public final class LockBusyException extends HoldfastException {
     /** Returns the call's {@code maxWait}. */
     public Duration waited() {
         return waited;
+    }
+
+    Duration delayLeft() {
+        return delayLeft;
     }
 
     private static String heldBy(Holder holder) {

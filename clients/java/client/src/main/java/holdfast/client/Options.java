@@ -23,6 +23,7 @@ final class Options implements LockOptions, Renewal.Option {
     private boolean acceptsAnyLimit;
     private boolean isTolerant;
     private OptionalLong waitMs = OptionalLong.empty();
+    private boolean waitsForCrash;
     private @Nullable Lease session;
     private String pattern = "other";
     private Renewal renewal = Renewal.UNTIL_DEADLINE;
@@ -130,6 +131,16 @@ final class Options implements LockOptions, Renewal.Option {
         return waitMs.isPresent() ? this : maxWait(Duration.ZERO);
     }
 
+    /** Allows a {@link CrashWait} unless the caller has set a wait or a minimum hold. */
+    Options orCrashWait() {
+        boolean isAllowed = waitMs.isEmpty() && fields().number("min_hold_ms") == 0;
+        return orNoWait().copy(it -> it.waitsForCrash = isAllowed);
+    }
+
+    boolean waitsForCrash() {
+        return waitsForCrash;
+    }
+
     Json fields() {
         return new Json(fields);
     }
@@ -181,6 +192,7 @@ final class Options implements LockOptions, Renewal.Option {
         copy.acceptsAnyLimit = acceptsAnyLimit;
         copy.isTolerant = isTolerant;
         copy.waitMs = waitMs;
+        copy.waitsForCrash = waitsForCrash;
         copy.session = session;
         copy.pattern = pattern;
         copy.renewal = renewal;

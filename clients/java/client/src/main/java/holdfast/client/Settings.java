@@ -8,6 +8,7 @@ record Settings(
         String owner,
         long ttlMs,
         long longPollMs,
+        long crashWaitMaxMs,
         int maxWaitingRequests,
         Duration shutdownTimeout,
         String enclosingHolds,

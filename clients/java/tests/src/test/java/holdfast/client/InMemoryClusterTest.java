@@ -105,6 +105,12 @@ class InMemoryClusterTest extends Contract {
     }
 
     @Test
+    void aBusyJobIsSkippedWithoutWaitingForALease() throws Exception {
+        others.lock(name).detach();
+        assertThat(locks.runOnce(name, ofHours(1), Hold::check)).isFalse();
+    }
+
+    @Test
     void anOutageIsAnErrorAndNoSkippedRun() {
         cluster.setReachable(false);
         assertThatThrownBy(() -> cluster.client().runOnce(name, ofHours(1), Hold::check))

@@ -10,6 +10,7 @@ import holdfast.client.Holdfast;
 import holdfast.client.Leadership;
 import holdfast.client.LockBusyException;
 import holdfast.client.LockEvent;
+import holdfast.client.LockListener;
 import holdfast.client.LockLostException;
 import holdfast.client.LockOptions;
 import holdfast.client.RefusedException;
@@ -25,14 +26,22 @@ import java.util.HashMap;
 import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.atomic.AtomicLong;
 
 /** The conformance kit's driver. */
 public final class Driver {
     private final AtomicLong offsetNanos = new AtomicLong();
+    private volatile Exception lastMiss;
     private final Holdfast client = Holdfast.builder()
             .nanoClock(() -> System.nanoTime() + offsetNanos.get())
+            .listener(new LockListener() {
+                @Override
+                public void onNotAcquired(String pattern, Duration waited, Exception cause) {
+                    lastMiss = cause;
+                }
+            })
             .build();
     private final BlockingQueue<Json> finish = new LinkedBlockingQueue<>();
     private volatile Hold hold;
@@ -67,11 +76,15 @@ public final class Driver {
     private void call(Json command) throws InterruptedException {
         String name = command.text("name");
         switch (command.text("command")) {
-            case "acquire" ->
-                acquired(
-                        command.has("names")
-                                ? client.lockAll(command.texts("names"), options(command))
-                                : client.lock(name, options(command)));
+            case "acquire" -> {
+                if (command.has("names")) {
+                    acquired(client.lockAll(command.texts("names"), options(command)));
+                } else if (command.has("once_ms") && !command.has("wait_ms")) {
+                    runOnce(name, command);
+                } else {
+                    acquired(client.lock(name, options(command)));
+                }
+            }
             case "campaign" ->
                 acquired(client.campaign(name, command.get("value"), LockOptions.ttl(command.duration("ttl_ms"))));
             case "work" ->
@@ -103,6 +116,15 @@ public final class Driver {
             case "watch" -> watch(client.watch(command.text("prefix")));
             default -> throw new IllegalArgumentException("Unknown command: " + command);
         }
+    }
+
+    /** Only {@code runOnce} waits for a crashed holder. Its job never ends, so that later commands can use the hold. */
+    private void runOnce(String name, Json command) throws InterruptedException {
+        client.runOnce(name, optionsWithoutWait(command), held -> {
+            acquired(held);
+            new CountDownLatch(1).await();
+        });
+        throw (RuntimeException) lastMiss;
     }
 
     private void work(Json command, Hold held) throws InterruptedException {
@@ -148,6 +170,10 @@ public final class Driver {
     }
 
     private LockOptions options(Json command) {
+        return optionsWithoutWait(command).maxWait(command.duration("wait_ms"));
+    }
+
+    private LockOptions optionsWithoutWait(Json command) {
         LockOptions options = command.isTrue("session")
                 ? LockOptions.defaults().session(session)
                 : LockOptions.ttl(command.duration("ttl_ms"));
@@ -164,7 +190,7 @@ public final class Driver {
             Duration interval = command.duration("once_ms");
             options = command.isTrue("strict") ? options.strictlyOncePer(interval) : options.oncePer(interval);
         }
-        return options.maxWait(command.duration("wait_ms"));
+        return options;
     }
 
     private void acquired(Hold held) {
