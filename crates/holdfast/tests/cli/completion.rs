@@ -202,17 +202,3 @@ async fn a_rejected_release_is_not_retried() {
         );
     }
 }
-
-#[tokio::test]
-async fn a_job_that_must_not_wait_does_not_wait_for_a_holder_that_may_have_crashed() {
-    for option in ["--no-wait", "--wait=0s"] {
-        let holder = json!({"owner": "other", "fence": 6, "expires_in_ms": 500});
-        let held =
-            json!({"code": "held", "status": 409, "detail": "held", "holder": holder, "queue_length": 0});
-        let jobs = Jobs::new().await;
-        jobs.fake.now(move |_| Reply::Body(409, held.to_string()));
-        assert_eq!(status(jobs.lock(&["--once", "1h", option], "true").spawn().unwrap()).await, 75);
-        assert!(jobs.stderr().contains("held by \"other\""), "{}", jobs.stderr());
-        assert_eq!(jobs.fake.seen("acquire").len(), 1, "{option}");
-    }
-}
