@@ -7,6 +7,7 @@ use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use sha2::{Digest, Sha256};
 
 const KEY_PREFIX: &str = "hfk_";
@@ -21,7 +22,7 @@ pub struct ApiKey(String);
 impl ApiKey {
     /// The key for these random bytes: `hfk_` and 64 hexadecimal digits.
     pub fn from_random(bytes: [u8; 32]) -> Self {
-        Self(format!("{KEY_PREFIX}{}", hex(&bytes)))
+        Self(format!("{KEY_PREFIX}{}", HEXLOWER.encode(&bytes)))
     }
 
     /// The secret.
@@ -55,15 +56,8 @@ impl KeyHash {
     /// Reads the written form.
     pub(crate) fn parse(text: &str) -> Option<Self> {
         let (prefix, digits) = text.split_at_checked(HASH_PREFIX.len())?;
-        let is_hex = digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
-        if !prefix.eq_ignore_ascii_case(HASH_PREFIX) || !is_hex {
-            return None;
-        }
-        let mut hash = [0; 32];
-        for (index, byte) in hash.iter_mut().enumerate() {
-            *byte = u8::from_str_radix(&digits[2 * index..][..2], 16).ok()?;
-        }
-        Some(Self(hash))
+        let hash = HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()?.try_into().ok()?;
+        prefix.eq_ignore_ascii_case(HASH_PREFIX).then_some(Self(hash))
     }
 
     fn of(key: &[u8]) -> Self {
@@ -89,7 +83,7 @@ fn parameter<'a>(header: &'a [u8], wanted: &[u8]) -> Option<&'a [u8]> {
 
 impl fmt::Display for KeyHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{HASH_PREFIX}{}", hex(&self.0))
+        write!(f, "{HASH_PREFIX}{}", HEXLOWER.encode(&self.0))
     }
 }
 
@@ -104,10 +98,6 @@ pub(crate) fn find_key(text: &str) -> Option<usize> {
 fn split_once(bytes: &[u8], separator: u8) -> Option<(&[u8], &[u8])> {
     let index = bytes.iter().position(|byte| *byte == separator)?;
     Some((&bytes[..index], &bytes[index + 1..]))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -77,7 +77,7 @@ impl fmt::Display for Certificate {
             write!(f, "{role} ")?;
         }
         write!(f, "{:?}, serial ", self.name().chars().take(100).collect::<String>())?;
-        self.serial.iter().take(20).try_for_each(|byte| write!(f, "{byte:02X}"))
+        write!(f, "{:.40}", data_encoding::HEXUPPER.encode(&self.serial))
     }
 }
 

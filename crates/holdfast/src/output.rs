@@ -7,6 +7,7 @@ pub(crate) mod outage;
 pub(crate) mod print;
 pub(crate) mod progress;
 
+use std::borrow::Cow;
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
 
@@ -16,6 +17,11 @@ use self::exit::Failure;
 pub(crate) fn count(number: impl Display, noun: &str) -> String {
     let number = number.to_string();
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
+/// Quotes a string for a POSIX shell, if it needs that.
+pub(crate) fn shell_word(text: &str) -> Cow<'_, str> {
+    shlex::Quoter::new().allow_nul(true).quote(text).expect("only a NUL byte can be rejected")
 }
 
 /// Writes one line of text.

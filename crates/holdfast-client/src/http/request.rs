@@ -1,10 +1,10 @@
 //! Requests and their paths.
 
-use std::fmt::Write;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_core::LockName;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 use reqwest::Method;
 use serde::Serialize;
 
@@ -125,13 +125,8 @@ pub(crate) fn session_path(id: &str, action: &str) -> String {
     format!("/v1/sessions/{}{action}", encode(if matches!(id, "." | "..") { "-" } else { id }))
 }
 
-fn encode(text: &str) -> String {
-    text.bytes().fold(String::with_capacity(text.len()), |mut encoded, byte| {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            encoded.push(char::from(byte));
-        } else {
-            write!(encoded, "%{byte:02X}").expect("writing to a string cannot fail");
-        }
-        encoded
-    })
+/// Encodes everything but the unreserved characters of RFC 3986.
+fn encode(text: &str) -> PercentEncode<'_> {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(text, RESERVED)
 }

@@ -2,24 +2,37 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
+use hyper::Uri;
+use hyper::http::uri::Authority;
+
 /// Checks the form `HOST:PORT`.
 pub(super) fn check_host_port(text: &str) -> Result<(), String> {
-    let error = || format!("must be HOST:PORT with a port from 0 to 65535, got `{text}`");
-    let (host, port) = text.rsplit_once(':').ok_or_else(error)?;
-    let is_host = if let Some(inner) = host.strip_prefix('[') {
-        inner.strip_suffix(']').is_some_and(|ip| ip.parse::<Ipv6Addr>().is_ok())
-    } else {
-        !host.is_empty() && !host.contains([':', '/', ' ', ',', '='])
-    };
-    if is_host && port.parse::<u16>().is_ok() { Ok(()) } else { Err(error()) }
+    match text.parse::<Authority>() {
+        // An authority may have a user name, and the separators of our lists.
+        Ok(address)
+            if address.port().is_some() && is_host(address.host()) && !text.contains(['@', ',', '=']) =>
+        {
+            Ok(())
+        }
+        _ => Err(format!("must be HOST:PORT with a port from 0 to 65535, got `{text}`")),
+    }
+}
+
+fn is_host(host: &str) -> bool {
+    match host.strip_prefix('[') {
+        Some(ip) => ip.trim_end_matches(']').parse::<Ipv6Addr>().is_ok(),
+        None => !host.is_empty(),
+    }
 }
 
 /// Validates a base URL and strips its trailing slash.
 pub(super) fn parse_base_url(text: &str) -> Result<String, String> {
     let url = text.strip_suffix('/').unwrap_or(text);
-    let host = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
-    match host {
-        Some(host) if !host.is_empty() && !host.contains(['/', '?', '#', ' ']) => Ok(url.into()),
+    let uri = url.parse::<Uri>().unwrap_or_default();
+    match (uri.scheme_str(), uri.authority()) {
+        (Some(scheme @ ("http" | "https")), Some(host)) if url == format!("{scheme}://{host}") => {
+            Ok(url.into())
+        }
         _ => Err(format!("must be a URL like http://HOST:PORT without a path, got `{text}`")),
     }
 }
@@ -59,7 +72,9 @@ mod tests {
 
     #[test]
     fn an_address_is_a_host_and_a_port() {
-        for text in ["127.0.0.1:7101", "localhost:0", "n1.example:65535", "[::1]:7101", "[::]:0"] {
+        for text in
+            ["127.0.0.1:7101", "localhost:0", "n1.example:65535", "[::1]:7101", "[::]:0", "my_node.:80"]
+        {
             assert_eq!(check_host_port(text), Ok(()), "{text}");
         }
         for text in
@@ -72,7 +87,12 @@ mod tests {
     #[test]
     fn a_base_url_loses_its_last_slash_and_has_no_path() {
         assert_eq!(parse_base_url("http://n1:7101/").unwrap(), "http://n1:7101");
-        for text in ["n1:7101", "http://", "http://n1/x", "ftp://n1", "http://n1?x"] {
+        for text in ["https://N1:443", "http://[fd00::1]:7101", "http://my_node"] {
+            assert_eq!(parse_base_url(text).unwrap(), text);
+        }
+        for text in
+            ["n1:7101", "http://", "http://n1/x", "ftp://n1", "http://n1?x", "http://n1#x", "http://n1//"]
+        {
             assert!(parse_base_url(text).is_err(), "{text}");
         }
     }

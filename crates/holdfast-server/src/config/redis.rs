@@ -3,6 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 use holdfast_service::redis::KEY_BYTES_DEFAULT;
+use hyper::Uri;
 use ipnet::IpNet;
 
 use super::{ConfigError, memory};
@@ -65,17 +66,13 @@ fn parse_size(text: &str) -> Result<u64, ConfigError> {
 impl PortConfig {
     /// The `HOST:PORT` advertised to clients. A wildcard listener uses the host from the node's URL.
     pub(crate) fn advertised(&self, bound: SocketAddr, client_url: &str) -> String {
-        match &self.advertise {
-            Some(address) => address.clone(),
-            None if bound.ip().is_unspecified() => format!("{}:{}", host_of(client_url), bound.port()),
-            None => bound.to_string(),
+        let url = client_url.parse::<Uri>().unwrap_or_default();
+        match (&self.advertise, url.host()) {
+            (Some(address), _) => address.clone(),
+            (None, Some(host)) if bound.ip().is_unspecified() => format!("{host}:{}", bound.port()),
+            (None, _) => bound.to_string(),
         }
     }
-}
-
-fn host_of(url: &str) -> &str {
-    let authority = url.split_once("://").map_or(url, |(_, authority)| authority);
-    authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(authority, |(host, _)| host)
 }
 
 #[cfg(test)]

@@ -64,7 +64,7 @@ impl Authority {
         let key = new_key();
         // Verifiers find a CA by its name, so two CAs in one ca.crt need different names.
         let id = CertificateParams::default().key_identifier(&key);
-        let id: String = id.iter().take(4).map(|byte| format!("{byte:02x}")).collect();
+        let id = data_encoding::HEXLOWER.encode(&id[..4]);
         let mut params = validity.params(&format!("{OWN_CA_PREFIX}{id}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

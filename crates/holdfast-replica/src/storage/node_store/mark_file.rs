@@ -19,7 +19,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use rustix::fs::{Mode, OFlags, openat, renameat};
 
 use super::HighWaterMark;
@@ -165,7 +165,7 @@ pub(super) fn read(directory: &Path) -> Option<HighWaterMark> {
 }
 
 fn to_text(HighWaterMark { point, is_only_voter }: &HighWaterMark) -> String {
-    let id: String = point.id.iter().map(|byte| format!("{byte:02x}")).collect();
+    let id = HEXLOWER.encode(&point.id);
     let voters = match is_only_voter {
         Some(true) => "one",
         Some(false) => "several",
@@ -179,7 +179,7 @@ fn parse(text: &str) -> Option<HighWaterMark> {
     let mut lines = text.lines().skip(1);
     let mut field = |name: &str| lines.next()?.strip_prefix(name)?.strip_prefix(' ');
     let index = field("entry")?.parse().ok()?;
-    let id = bytes_of(field("id")?)?;
+    let id = HEXLOWER.decode(field("id")?.as_bytes()).ok()?.into();
     let is_only_voter = match field("voters")? {
         "one" => Some(true),
         "several" => Some(false),
@@ -190,14 +190,11 @@ fn parse(text: &str) -> Option<HighWaterMark> {
     (to_text(&high_water_mark) == text).then_some(high_water_mark)
 }
 
-fn bytes_of(hex: &str) -> Option<Bytes> {
-    let digits = hex.as_bytes().chunks(2).map(|pair| str::from_utf8(pair).ok());
-    digits.map(|pair| u8::from_str_radix(pair?, 16).ok()).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs;
+
+    use bytes::Bytes;
 
     use super::*;
 

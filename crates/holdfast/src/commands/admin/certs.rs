@@ -216,17 +216,10 @@ fn warn_if_unusable(directory: &Path, ca_directory: &Path) {
     if let Err(error) = Certificates::open(directory) {
         note(&format!(
             "warning: {error}. To issue a new certificate and key instead, run `holdfast certs renew {} --all --ca {}`",
-            shell_word(directory),
-            shell_word(ca_directory)
+            output::shell_word(&directory.to_string_lossy()),
+            output::shell_word(&ca_directory.to_string_lossy())
         ));
     }
-}
-
-/// Quotes a path if a shell would interpret it.
-fn shell_word(path: &Path) -> String {
-    let text = path.display().to_string();
-    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 /// Finds the certificate directories among `parent` and its immediate subdirectories.

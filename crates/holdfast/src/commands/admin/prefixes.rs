@@ -172,21 +172,17 @@ fn clear_run_command(prefix: &Prefix, client: &Client, credentials: &CredentialA
     // `clear-run` does not accept a prefix that matches every name.
     let runs = match prefix.as_str() {
         "" => "NAME".into(),
-        prefix => format!("--prefix {}", shell_word(prefix)),
+        prefix => format!("--prefix {}", output::shell_word(prefix)),
     };
-    let endpoints = shell_word(&client.endpoints().join(","));
+    let endpoints =
+        client.endpoints().iter().map(|url| output::shell_word(url)).collect::<Vec<_>>().join(",");
     let mut words = vec![format!("holdfast clear-run {runs} --reason moved --endpoints {endpoints}")];
     for (flag, path) in [("--certs", &credentials.certs), ("--api-key-file", &credentials.api_key_file)] {
-        words.extend(path.iter().map(|path| format!("{flag} {}", shell_word(&path.to_string_lossy()))));
+        words.extend(
+            path.iter().map(|path| format!("{flag} {}", output::shell_word(&path.to_string_lossy()))),
+        );
     }
     words.join(" ")
-}
-
-fn shell_word(text: &str) -> String {
-    match text.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.,:/".contains(letter)) {
-        true => text.into(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
 }
 
 /// Replaces the current prefixes with what `edit` makes of them.

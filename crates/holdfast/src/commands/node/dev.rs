@@ -93,7 +93,7 @@ fn serve_all(args: DevArgs) -> Result<(), Failure> {
         output::line(&cluster.urls().join("\n"))?;
         if let Some(certs) = cluster.operator_certs() {
             output::line(&format!("export HOLDFAST_ENDPOINTS={}", cluster.urls().join(",")))?;
-            output::line(&format!("export HOLDFAST_CERTS={}", shell_word(&certs.to_string_lossy())))?;
+            output::line(&format!("export HOLDFAST_CERTS={}", output::shell_word(&certs.to_string_lossy())))?;
         }
         let mut stop = std::pin::pin!(stop.first());
         tokio::select! {
@@ -132,14 +132,6 @@ fn usage_hint(url: &str) -> String {
     format!(
         "The console is at {url}/ui\n{first}: holdfast lock demo{endpoints} -- sleep 30\nCtrl-C stops the cluster."
     )
-}
-
-/// Quotes a string for a POSIX shell, if it needs that.
-fn shell_word(text: &str) -> String {
-    match text.chars().all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c)) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
-    }
 }
 
 /// Prints to stderr and ignores a failed write.
