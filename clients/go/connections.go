@@ -1,7 +1,6 @@
 package holdfast
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -12,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"unicode/utf8"
 )
 
 // connections sends requests with the current credentials. It uses HTTP/1.1, so that each request has a connection to
@@ -137,8 +137,8 @@ func readAPIKey(file string) (string, error) {
 		return "", errors.New("cannot read the API key file: the value is a key, not a path")
 	case err != nil:
 		return "", fmt.Errorf("cannot read the API key file: %w", err)
-	case isUTF16(text):
-		return "", fmt.Errorf("%s is saved as UTF-16; save it as UTF-8", file)
+	case !utf8.Valid(text):
+		return "", fmt.Errorf("%s is not UTF-8 text; save it as UTF-8", file)
 	case len(text) == 0:
 		return "", fmt.Errorf("the API key file %s is empty", file)
 	}
@@ -151,10 +151,6 @@ func parseAPIKey(text, source string) (string, error) {
 		return "", fmt.Errorf("%s must be one API key, which begins with hfk_, or one identity token (JWT); `holdfast access key` creates a key", source)
 	}
 	return key, nil
-}
-
-func isUTF16(text []byte) bool {
-	return bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff})
 }
 
 // reloading is a value that is reloaded when its files change.

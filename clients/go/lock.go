@@ -116,7 +116,7 @@ func (h *Held) Owner() string { return h.lease.spec.owner }
 func (h *Held) Fence() int64 { return h.lease.grant.Fence }
 
 // Slots returns the numbers of the first lock's [Permits], ascending from 0. No other holder has one of them. It is
-// empty for other holds, and on a cluster before version 3.
+// empty for other holds.
 func (h *Held) Slots() []int { return slices.Clone(h.lease.grant.Slots) }
 
 // Grants returns each lock, in the order of the call.

@@ -1,6 +1,7 @@
 package holdfast
 
 import (
+	"bytes"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/asn1"
@@ -16,9 +17,9 @@ import (
 var pemMarker = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9 ]+)-----`)
 
 // parsePEM returns the blocks whose label ends in kind. encoding/pem would silently skip a block that is damaged,
-// indented, or joined to another without a newline.
+// indented, or follows a byte order mark or a missing newline, which could hide a CA or a revocation list.
 func parsePEM(text []byte, kind string) (blocks [][]byte, err error) {
-	if isUTF16(text) {
+	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) || bytes.HasPrefix(text, []byte{0xfe, 0xff}) {
 		return nil, errors.New("is saved as UTF-16; save it as UTF-8")
 	}
 	markers := pemMarker.FindAllSubmatchIndex(text, -1)

@@ -69,15 +69,24 @@ test("a client", async (t) => {
     await assert.rejects(other.lock(name, { everyMs: HOUR, waitMs: 60_000 }), AlreadyDoneError);
   });
 
-  await it("keeps a program alive that only listens for the loss, also after a fetch", async (name) => {
+  await it("keeps a program alive that awaits the loss", async (name) => {
     const holder = startScript(
       endpoints,
-      `const { signal, fence } = await locks.campaign("${name}", { ttlMs: 6000 });
-      await (await fetch("${endpoints[0]}/readyz", { signal })).text();
-      signal.addEventListener("abort", () => console.log(signal.reason.reason));
-      process.once("beforeExit", () => console.log(fence));`,
+      `const held = await locks.campaign("${name}", { ttlMs: 6000 });
+      console.log(held.fence);
+      console.log((await held.lost()).reason);`,
     );
     await cli("force-release", name, `--fence=${await holder.line()}`, "--reason=test");
     assert.deepEqual([await holder.line(), await holder.status], ["forced", 0]);
+  });
+
+  await it("lets a program end that only listens to the signal, and releases its lock", async (name) => {
+    const holder = startScript(
+      endpoints,
+      `const { signal } = await locks.lock("${name}", { ttlMs: ${HOUR} });
+      signal.addEventListener("abort", () => console.log(signal.reason.reason));`,
+    );
+    assert.deepEqual([await holder.line(), await holder.status], ["closed", 0]);
+    await awaitFree(name);
   });
 });

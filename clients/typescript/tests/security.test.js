@@ -79,7 +79,7 @@ test("a secured node", async (t) => {
     await locks.get(held.name);
     assert.match(locks.warnings[0], /previous credentials/);
     const [nextKey, nextHash] = await newKey();
-    writeFileSync(at("key"), `\ufeff${nextKey}`, "utf16le");
+    writeFileSync(at("key"), nextKey);
     await allow(nextHash);
     await held.release();
     await assert.rejects(connect(t, { endpoints, certs: at("trust"), apiKey: key }).get(held.name), AccessDeniedError);
@@ -130,6 +130,14 @@ test("a secured node", async (t) => {
     copyFileSync(at("revoked.crl"), at("billing/revoked.crl"));
     await assert.rejects(locks.get("invoices/1"), { code: "tls_failed", message: /"n1".*is revoked/ });
   });
+});
+
+test("a key file that is not UTF-8 is rejected with the remedy", () => {
+  const apiKeyFile = join(temporaryDirectory(), "key");
+  for (const bytes of [Buffer.from("\ufeffhfk_secret", "utf16le"), Buffer.from("hfk_secret\xe9", "latin1")]) {
+    writeFileSync(apiKeyFile, bytes);
+    assert.throws(() => new Client({ apiKeyFile }), { message: `${apiKeyFile} is not UTF-8 text; save it as UTF-8` });
+  }
 });
 
 test("a key never shows in a message", () => {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -28,6 +30,14 @@ func TestBadSettingsAreNamedWithoutTheirSecrets(t *testing.T) {
 		is(t, err, holdfast.ErrInvalid)
 		contains(t, err, want)
 		same(t, strings.Contains(err.Error(), "secret"), false)
+	}
+}
+
+func TestKeyFileThatIsNotUTF8IsRejectedWithTheRemedy(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "key")
+	for _, text := range []string{"\xff\xfeh\x00f\x00k\x00_\x00a\x00", "hfk_a\xe9"} {
+		ok(t, os.WriteFile(file, []byte(text), 0o600))
+		contains(t, errorOf(holdfast.New(holdfast.WithAPIKeyFile(file))), file+" is not UTF-8 text; save it as UTF-8")
 	}
 }
 

@@ -98,13 +98,17 @@ function blockedBy(target: Target, leases: readonly Lease[]): string | undefined
   return target.claims.find((claim) => blocks(held, claim, target))?.name;
 }
 
-/** An enclosing `holdfast lock` renews its hold until this process ends. It names the hold in the environment. */
+/** The fences with which enclosing `holdfast lock` commands hold this lock. */
+export function fencesOfCommands(name: string): number[] {
+  const lines = process.env.HOLDFAST_HOLDS?.split("\n") ?? [];
+  return lines.filter((it) => it.replace(/^\d+/, "") === ` ${name}`).map((it) => Number.parseInt(it, 10));
+}
+
+/** An enclosing `holdfast lock` renews its hold until this process ends. */
 export async function refuseWaitForCommand(cluster: Cluster, target: Target, signal: AbortSignal): Promise<void> {
-  const { HOLDFAST_HOLDS, HOLDFAST_FENCE, HOLDFAST_LOCK } = process.env;
-  const lines = [...(HOLDFAST_HOLDS?.split("\n") ?? []), `${HOLDFAST_FENCE} ${HOLDFAST_LOCK}`];
   for (const claim of target.claims) {
     const { name } = claim;
-    const fences = lines.filter((it) => it.replace(/^\d+/, "") === ` ${name}`).map((it) => Number.parseInt(it, 10));
+    const fences = fencesOfCommands(name);
     if (fences.length === 0) continue;
     const lock = await cluster.call(getLock(name), signal).catch(() => undefined);
     const held = (lock?.value.holders ?? [])

@@ -2,7 +2,6 @@
 
 import type { EventEmitter } from "node:events";
 import { constants } from "node:os";
-import { abortListeners } from "../time/signals.js";
 import { hasScopes, runOutsideScopes } from "./parties.js";
 
 const events: EventEmitter = process;
@@ -23,14 +22,6 @@ export function unwatchProcess(onExit: () => void): void {
     events.off("beforeExit", beforeExit);
     events.off("newListener", keepSignalOutsideScopes);
   }
-}
-
-/**
- * Applications written before `held.lost()` rely on a listener to keep the process alive. Ignore the listener that
- * `fetch` leaves behind, which can only be recognised by its use of a `WeakRef`.
- */
-export function hasLossListener(signal: AbortSignal): boolean {
-  return abortListeners(signal).some((listener) => !String(listener).includes(".deref()"));
 }
 
 function beforeExit(): void {

@@ -13,7 +13,7 @@ import { noteStatusCheck } from "./completion.js";
 import { type CleanUp, leaseOf, SessionHandle } from "./handles.js";
 import { Lease } from "./lease.js";
 import { blockedByUnscoped, defaultOwner, isInsideWork, refuseWaitForCommand, refuseWaitForItself } from "./parties.js";
-import { hasLossListener, unwatchProcess, watchProcess } from "./process.js";
+import { unwatchProcess, watchProcess } from "./process.js";
 
 /** How long a caller waits for a best-effort release, and how long that release is retried. */
 const CLEAN_UP_WAIT_MS = 500;
@@ -178,12 +178,8 @@ export class Registry {
     if (this.leases.size === 0) unwatchProcess(this.#beforeExit);
   }
 
-  /** Releases the locks when the event loop is empty, unless the application is listening for a loss. */
-  readonly #beforeExit = () => {
-    const watched = [...this.leases].find((it) => hasLossListener(it.signal));
-    if (watched) void watched.lost();
-    else this.#release(this.#loseAll());
-  };
+  /** Releases the locks when the event loop is empty. */
+  readonly #beforeExit = () => this.#release(this.#loseAll());
 
   #loseAll(): Lease[] {
     const leases = [...this.leases].reverse();

@@ -2,6 +2,7 @@
 
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
+import { TextDecoder } from "node:util"; // jsdom has no global one.
 import { HoldfastError } from "../model/errors.js";
 import type { ClientOptions } from "../model/options.js";
 import { type Clock, monotonicClock } from "../time/clock.js";
@@ -50,11 +51,14 @@ function version(file: string): string {
   }
 }
 
-/** Also reads what Windows saves: UTF-16, and byte order marks. */
-export function readText(file: string): string {
+/** The decoder drops a byte order mark. */
+function readText(file: string): string {
   const bytes = readBytes(file);
-  if (bytes[0] === 0xfe && bytes[1] === 0xff && bytes.length % 2 === 0) bytes.swap16();
-  return bytes.toString(bytes[0] === 0xff && bytes[1] === 0xfe ? "utf16le" : "utf8").replaceAll("\ufeff", "");
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+  } catch {
+    throw new HoldfastError(`${file} is not UTF-8 text; save it as UTF-8`);
+  }
 }
 
 export function readBytes(file: string): Buffer {

@@ -1,4 +1,7 @@
-/** Parses PEM files however they were concatenated or saved. OpenSSL would silently drop some blocks. */
+/**
+ * Parses PEM files however they were concatenated or saved. OpenSSL silently skips a block after a byte order mark or a
+ * missing newline, which could hide a CA or a revocation list.
+ */
 
 import { HoldfastError } from "../model/errors.js";
 

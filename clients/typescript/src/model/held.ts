@@ -29,7 +29,7 @@ export interface Grant {
   readonly name: string;
   /** The fencing token. Send it with every write, and let the store reject a lower one. */
   readonly fence: number;
-  /** The numbers of the permits, from 0. Empty for other holds, and on older clusters. */
+  /** The numbers of the permits, from 0. Empty for other holds. */
   readonly slots: readonly number[];
 }
 

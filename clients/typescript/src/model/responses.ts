@@ -16,7 +16,7 @@ export interface Holder extends Blocker {
   readonly heldMs: number;
   readonly metadata: Metadata;
   readonly permits?: number;
-  /** The numbers of its permits. Empty for other holds, and on older clusters. */
+  /** The numbers of its permits. Empty for other holds. */
   readonly slots: readonly number[];
   /** The holder has released the lock, but its minimum hold time has not elapsed yet. */
   readonly releasing?: boolean;

@@ -3,7 +3,7 @@
  * that Node's functions reject.
  */
 
-import { getEventListeners, setMaxListeners } from "node:events";
+import { setMaxListeners } from "node:events";
 
 /** The signals of Jest 29's jsdom do not have this method. */
 export function throwIfAborted(signal: AbortSignal | undefined): void {
@@ -15,14 +15,5 @@ export function allowManyListeners(signal: AbortSignal): void {
     setMaxListeners(0, signal);
   } catch {
     // Only Node's own signals have a limit.
-  }
-}
-
-/** Returns none for a signal that is not Node's own. */
-export function abortListeners(signal: AbortSignal): unknown[] {
-  try {
-    return getEventListeners(signal, "abort");
-  } catch {
-    return [];
   }
 }
