@@ -111,11 +111,15 @@ func (l revocationList) revokes(cert *x509.Certificate) bool {
 	return l.serials[serial.String()] && (serial.BitLen()/8+1 >= uniqueSerialBytes || bytes.Equal(l.issuer, cert.RawIssuer))
 }
 
-// explain turns a refused certificate into a *CertificateError, and returns any other error as it is.
+// explain turns a handshake that cannot succeed into a *CertificateError, and returns any other error as it is.
 func (c *certificates) explain(err error) error {
 	var ours *tls.CertificateVerificationError
 	if errors.As(err, &ours) {
 		return &CertificateError{c.explainNode(ours)}
+	}
+	var record tls.RecordHeaderError
+	if errors.As(err, &record) && record.Conn != nil { // Conn is set only if the first response was not TLS.
+		return &CertificateError{"the endpoint does not use TLS; to connect without encryption, write it with http://"}
 	}
 	var alert *net.OpError
 	if !errors.As(err, &alert) || alert.Op != "remote error" {

@@ -179,8 +179,8 @@ func (e *UnreachableError) Is(target error) bool { return target == ErrUnreachab
 
 func (e *UnreachableError) Unwrap() []error { return e.Failures }
 
-// CertificateError means that the client and a node could not connect because one rejected the other's certificate. It
-// appears among the failures of an [UnreachableError].
+// CertificateError means that the client and a node could not connect because one rejected the other's certificate,
+// or because the node does not use TLS. It appears among the failures of an [UnreachableError].
 type CertificateError struct {
 	Detail string // Names the certificate and the cause.
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -30,7 +31,8 @@ type settings struct {
 }
 
 // WithEndpoints sets the node URLs, such as "https://n1:7101". List every node. The scheme defaults to https if
-// certificates are configured, and to http otherwise. The default is HOLDFAST_ENDPOINTS, or 127.0.0.1:7101.
+// certificates are configured, or if there is an API key and the host is not loopback. Otherwise, it defaults to http.
+// The default is HOLDFAST_ENDPOINTS, or 127.0.0.1:7101.
 func WithEndpoints(urls ...string) ClientOption {
 	return func(s *settings) { s.endpoints = append([]string{}, urls...) }
 }
@@ -105,15 +107,17 @@ func (s *settings) nodes() ([]*node, error) {
 		if peer := peerAddress.FindStringSubmatch(text); peer != nil {
 			return nil, invalid("%q is not a valid endpoint: ID=HOST:PORT is a peer address, and clients need the client port", peer[1])
 		}
-		if !strings.Contains(text, "://") && s.certs != "" {
-			text = "https://" + text
-		} else if !strings.Contains(text, "://") {
+		hasScheme := strings.Contains(text, "://")
+		if !hasScheme {
 			text = "http://" + text
 		}
 		u, err := url.Parse(text)
 		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || strings.ContainsAny(text, "?#") {
 			shown := text[strings.LastIndex(text, "@")+1:] // Without a password.
 			return nil, invalid("%q is not a valid endpoint. It should look like http://127.0.0.1:7101", shown)
+		}
+		if !hasScheme && s.needsTLS(u.Hostname()) {
+			u.Scheme = "https"
 		}
 		user := u.User
 		u.User = nil
@@ -123,6 +127,12 @@ func (s *settings) nodes() ([]*node, error) {
 		return nil, invalid("the endpoints must include at least one node, such as http://127.0.0.1:7101")
 	}
 	return nodes, nil
+}
+
+// needsTLS chooses the scheme of an endpoint that has none. An API key must not leave the machine unencrypted.
+func (s *settings) needsTLS(host string) bool {
+	isLoopback := strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+	return s.certs != "" || (s.apiKey != "" || s.apiKeyFile != "") && !isLoopback
 }
 
 // label is the first part of each default owner.

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { copyFileSync, cpSync, mkdirSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { join } from "node:path";
 import { test } from "node:test";
 import { AccessDeniedError, Client, UnreachableError } from "holdfast-client";
+import { HttpTransport } from "../dist/http/transport.js";
 import {
   BINARY,
   connect,
@@ -130,6 +133,29 @@ test("a secured node", async (t) => {
     copyFileSync(at("revoked.crl"), at("billing/revoked.crl"));
     await assert.rejects(locks.get("invoices/1"), { code: "tls_failed", message: /"n1".*is revoked/ });
   });
+});
+
+test("a key or token makes an endpoint without a scheme use HTTPS, unless it is on loopback", () => {
+  const apiKeyFile = join(temporaryDirectory(), "token");
+  writeFileSync(apiKeyFile, "eyJa.b.c");
+  const remote = ["n1:7101", "n1:80", "192.0.2.1:7101", "[2001:db8::1]:7101", "127.0.0.1.test:1", "localhost.test:1"];
+  const local = ["localhost:7101", "127.8.9.1:7101", "[::1]:7101", "[::ffff:7f00:1]:7101"];
+  const urls = (endpoints, options) => new HttpTransport({ endpoints, ...options }, assert.fail).endpoints;
+  const under = (scheme, addresses) => addresses.map((it) => `${scheme}://${it}`);
+  for (const credential of [{ apiKey: "hfk_a" }, { apiKeyFile }]) {
+    assert.deepEqual(urls(remote, credential), under("https", remote));
+    assert.deepEqual(urls(local, credential), under("http", local));
+    assert.deepEqual(urls("LOCALHOST:1 http://n1:7101", credential), ["http://localhost:1", "http://n1:7101"]);
+  }
+  assert.deepEqual(urls("n1:7101", {}), ["http://n1:7101"]);
+});
+
+test("the error for an endpoint without TLS mentions http://", async (t) => {
+  const server = createServer().listen(0, "127.0.0.1");
+  t.after(() => server.close());
+  await once(server, "listening");
+  const locks = connect(t, { endpoints: `https://127.0.0.1:${server.address().port}`, apiKey: "hfk_a" });
+  await assert.rejects(locks.list(), { code: "tls_failed", message: /does not use TLS.* http:\/\// });
 });
 
 test("a key file that is not UTF-8 is rejected with the remedy", () => {

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -37,6 +39,42 @@ func TestSharedCertificateCases(t *testing.T) {
 			}
 		})
 	}
+}
+
+// urlEcho rejects each request with its URL, and opens no connection.
+type urlEcho struct{}
+
+func (urlEcho) RoundTrip(request *http.Request) (*http.Response, error) {
+	response := httptest.NewRecorder()
+	response.WriteHeader(http.StatusForbidden)
+	_, _ = fmt.Fprintf(response, `{"code":"forbidden","detail":%q}`, request.URL)
+	return response.Result(), nil
+}
+
+func TestKeyMakesAnEndpointWithoutASchemeUseHTTPSUnlessItIsOnLoopback(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "token")
+	ok(t, os.WriteFile(file, []byte("eyJa.b.c"), 0o600))
+	urlOf := func(endpoint string, credential holdfast.ClientOption) string {
+		locks := connect(t, holdfast.WithEndpoints(endpoint), holdfast.WithTransport(urlEcho{}), credential)
+		return strings.TrimSuffix(as[*holdfast.RefusedError](t, errorOf(locks.Get(t.Context(), "a"))).Detail, "/v1/locks/a")
+	}
+	for _, credential := range []holdfast.ClientOption{holdfast.WithAPIKey("hfk_a"), holdfast.WithAPIKeyFile(file)} {
+		for _, remote := range []string{"n1:7101", "192.0.2.1:7101", "[2001:db8::1]:7101", "127.0.0.1.test:1", "localhost.test:1"} {
+			same(t, urlOf(remote, credential), "https://"+remote)
+		}
+		for _, local := range []string{"localhost:7101", "LOCALHOST:1", "127.8.9.1:7101", "[::1]:7101", "[::ffff:7f00:1]:7101"} {
+			same(t, urlOf(local, credential), "http://"+local)
+		}
+		same(t, urlOf("http://n1:7101", credential), "http://n1:7101")
+	}
+	same(t, urlOf("n1:7101", holdfast.WithAPIKey("")), "http://n1:7101")
+}
+
+func TestErrorForANodeWithoutTLSMentionsHTTP(t *testing.T) {
+	t.Parallel()
+	locks := connect(t, holdfast.WithEndpoints(strings.Replace(endpoints[0], "http:", "https:", 1)), holdfast.WithAPIKey("hfk_a"))
+	contains(t, as[*holdfast.CertificateError](t, errorOf(locks.Get(t.Context(), "a"))), "write it with http://")
 }
 
 // A secured is a node with TLS, and the directory of its CA.

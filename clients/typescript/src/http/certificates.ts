@@ -64,7 +64,7 @@ export class Certificates {
     if (code === "ERR_TLS_CERT_ALTNAME_INVALID") return `the node's certificate is for another host (${message})`;
     if (code === "INVALID_PURPOSE") return "the node's certificate is not a server certificate";
     if (/wrong version number|packet length too long/.test(message))
-      return "the endpoint does not use TLS; try http://";
+      return "the endpoint does not use TLS; to connect without encryption, write it with http://";
     const alert = /alert ([a-z ]*(?:certificate|ca|decrypt|access)[a-z ]*)/.exec(message)?.[1];
     return alert && this.#explainAlert(alert);
   }

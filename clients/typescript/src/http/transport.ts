@@ -2,6 +2,7 @@
 
 import http from "node:http";
 import https from "node:https";
+import { BlockList, isIPv6 } from "node:net";
 import { URL } from "node:url"; // jsdom replaces the global one.
 import type { ClientOptions } from "../model/options.js";
 import { monotonicClock } from "../time/clock.js";
@@ -36,13 +37,15 @@ export class HttpTransport implements Transport {
     const given = options.endpoints ?? (env.HOLDFAST_ENDPOINTS || "127.0.0.1:7101");
     const texts = String(given).match(/[^\s,]+/g);
     if (!texts) throw new TypeError("endpoints must include at least one node, such as http://127.0.0.1:7101");
-    this.endpoints = texts.map((text) => parseEndpoint(text, certs ? "https" : "http"));
+    this.#apiKey = apiKeySource(options, warn);
+    const hasKey = this.#apiKey() !== undefined;
+    const needsTls = (host: string) => certs !== undefined || (hasKey && !isLoopback(host));
+    this.endpoints = texts.map((text) => parseEndpoint(text, needsTls));
     this.#hosts = this.endpoints.map((endpoint) => hostOf(new URL(endpoint)));
     this.#resolver = new Resolver(this.#hosts, () => {
       this.#plain.closeIdle();
       this.#tlsPools?.closeIdle();
     });
-    this.#apiKey = apiKeySource(options, warn);
     this.#agent = checkAgent(options.agent);
     this.socketsMax = Math.min(
       descriptorLimit(),
@@ -163,16 +166,26 @@ async function* chunks(response: http.IncomingMessage): AsyncGenerator<string> {
   }
 }
 
-function parseEndpoint(text: string, defaultScheme: string): string {
+function isLoopback(host: string): boolean {
+  const loopback = new BlockList();
+  loopback.addSubnet("127.0.0.0", 8);
+  loopback.addAddress("::1", "ipv6");
+  return host === "localhost" || loopback.check(host, isIPv6(host) ? "ipv6" : "ipv4");
+}
+
+/** `needsTls` chooses the scheme if the text has none. */
+function parseEndpoint(text: string, needsTls: (host: string) => boolean): string {
   if (text.includes("@")) throw new TypeError("an endpoint must not contain credentials; use apiKey instead");
   if (/^(\w+:\/\/)?\d+=/.test(text)) {
     const why = "ID=HOST:PORT is a peer address, and clients need the client port";
     throw new TypeError(`${JSON.stringify(text)} is not a valid endpoint: ${why}`);
   }
-  const full = text.includes("://") ? text : `${defaultScheme}://${text}`;
-  const url = URL.canParse(full) ? new URL(full) : undefined;
+  const hasScheme = text.includes("://");
+  const full = hasScheme ? text : `http://${text}`;
+  let url = URL.canParse(full) ? new URL(full) : undefined;
   if (!url || !/^https?:$/.test(url.protocol) || url.search || url.hash) {
     throw new TypeError(`${JSON.stringify(text)} is not a valid endpoint. It should look like http://127.0.0.1:7101`);
   }
+  if (!hasScheme && needsTls(hostOf(url))) url = new URL(`https://${text}`);
   return url.origin + url.pathname.replace(/\/+$/, "");
 }

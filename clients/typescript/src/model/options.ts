@@ -4,7 +4,10 @@ import type { Session } from "./held.js";
 import type { Json, Metadata } from "./responses.js";
 
 export interface ClientOptions {
-  /** All nodes, as an array or a comma-separated string. Default: `HOLDFAST_ENDPOINTS`, or `127.0.0.1:7101`. */
+  /**
+   * All nodes, as an array or a comma-separated string. Default: `HOLDFAST_ENDPOINTS`, or `127.0.0.1:7101`. Without a
+   * scheme, an endpoint uses HTTPS if there are certificates, or if there is an API key and the host is not loopback.
+   */
   endpoints?: string | readonly string[] | undefined;
   /** A directory with `ca.crt`, and optionally `tls.crt`, `tls.key` and `revoked.crl`. Default: `HOLDFAST_CERTS`. */
   certs?: string | undefined;
