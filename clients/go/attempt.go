@@ -100,8 +100,10 @@ func (a *attempt) startsOver(code string) bool {
 	switch now := a.client.now(); code {
 	case "lease_expired", "lease_released": // The response with the grant was lost, and the hold has ended since.
 		return now+pauseMax < a.limit
-	case "wait_timeout", "queue_full":
+	case "wait_timeout":
 		return now < a.waitEnd
+	case "queue_full":
+		return now < a.waitEnd && !a.spec.isWaitDefault
 	default:
 		return false
 	}
@@ -210,7 +212,7 @@ func (a *attempt) explain(ctx context.Context, err error) error {
 	p := refusal.problem
 	switch code {
 	case "held", "wait_timeout", "queue_full":
-		return &BusyError{cmp.Or(p.Name, s.name()), p.Holder, p.QueueLength, p.Delay.duration(), s.wait > 0}
+		return &BusyError{cmp.Or(p.Name, s.name()), p.Holder.Holder, p.QueueLength, p.Delay.duration(), s.wait > 0, p.Holder.ExpiresIn.duration()}
 	case "deadlock":
 		return &DeadlockError{p.Cycle, "release these locks, and take them together with LockMany"}
 	case "already_done":

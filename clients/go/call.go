@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -20,9 +21,10 @@ var errNoResponse = errors.New("no response in time")
 
 // A request is a POST if it has a body, and a GET otherwise. Every request of the API is safe to retry.
 type request struct {
-	path    string
-	body    map[string]any
-	purpose purpose
+	path     string
+	body     map[string]any
+	purpose  purpose
+	calledAt *time.Duration // If set, the request reports the time since this reading of the client's clock.
 }
 
 // A purpose selects the connections and the limit of a request.
@@ -54,7 +56,7 @@ type problem struct {
 	Code        string   `json:"code"`
 	Detail      string   `json:"detail"`
 	Name        string   `json:"name"`
-	Holder      Holder   `json:"holder"`
+	Holder      blocker  `json:"holder"`
 	QueueLength int      `json:"queue_length"`
 	Delay       millis   `json:"delay_ms"`
 	Limit       int      `json:"limit"`
@@ -63,6 +65,12 @@ type problem struct {
 	Fence       int64    `json:"fence"`
 	NextIn      millis   `json:"next_in_ms"`
 	RetryAfter  millis   `json:"retry_after_ms"`
+}
+
+// A blocker is the holder in an error response.
+type blocker struct {
+	Holder
+	ExpiresIn millis `json:"expires_in_ms"`
 }
 
 // millis is a duration as the API writes it.
@@ -187,6 +195,9 @@ func (c *Client) send(ctx context.Context, index int64, req request) (*http.Resp
 	}
 	if req.body != nil {
 		message.Header.Set("Content-Type", "application/json")
+	}
+	if req.calledAt != nil {
+		message.Header.Set("Holdfast-Elapsed-Ms", strconv.FormatInt((c.now()-*req.calledAt).Milliseconds(), 10))
 	}
 	if user := c.nodes[index].user; user != nil {
 		password, _ := user.Password()

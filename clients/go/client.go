@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"holdfast.example/holdfast/internal/fake"
 )
 
 // A Client talks to one cluster. Create one and share it: it is safe for concurrent use, and connects on first use.
@@ -27,6 +29,7 @@ type Client struct {
 	label       string // The first part of each default owner.
 	goroutines  goroutines
 	enclosing   []Grant // The holds of the `holdfast lock` commands that this process runs under.
+	isFake      bool    // Whether the cluster is that of holdfasttest, whose holders never crash.
 
 	calls          context.Context // Ends when Close begins.
 	stopCalls      context.CancelCauseFunc
@@ -58,6 +61,7 @@ func New(options ...ClientOption) (*Client, error) {
 		enclosing:  enclosingHolds(s.getenv("HOLDFAST_HOLDS")),
 		leases:     map[*lease]struct{}{},
 	}
+	_, c.isFake = s.transport.(fake.Transport)
 	if c.nodes, err = s.nodes(); err != nil {
 		return nil, err
 	}

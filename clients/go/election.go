@@ -88,7 +88,7 @@ func (l *Leadership) send(ctx context.Context, action, field string, value any) 
 	c := l.lease.client
 	ctx, leave := c.enter(ctx)
 	defer leave()
-	req := request{namedPath("elections", l.Name(), action), map[string]any{"token": l.lease.token, field: value}, forOther}
+	req := request{path: namedPath("elections", l.Name(), action), body: map[string]any{"token": l.lease.token, field: value}}
 	result := call(ctx, c.retries(), req, func(response *Grant) bool { return response.Fence == l.Fence() })
 	return c.tell(l.lease.loseIfRefused(result.err))
 }

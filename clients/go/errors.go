@@ -30,6 +30,8 @@ type BusyError struct {
 	QueueLength int           // The number of other waiters.
 	Delay       time.Duration // The remaining lock delay, after the previous holder lost the lock.
 	TimedOut    bool          // Whether the call has waited.
+
+	leaseLeft time.Duration // Of the holder.
 }
 
 func (e *BusyError) Error() string {

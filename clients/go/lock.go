@@ -44,8 +44,11 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 }
 
 // Once runs work once per interval across all machines that call it, and reports whether it ran here. The run is
-// completed if work returns nil. If another machine is running it or has completed it, Once returns false and nil. With
-// [Wait], it waits for that run and takes over if the run fails. An unreachable cluster is an error.
+// completed if work returns nil. If another machine has completed it, or is still running it when the wait ends, Once
+// returns false and nil. If that run fails during the wait, Once takes over. An unreachable cluster is an error.
+//
+// Without [Wait], Once waits for as long as a crashed holder could block the lock. It does not wait if that would take
+// more than a minute or outlast the deadline of ctx, if this client holds the lock, or with [MinHold].
 //
 // If work may have seen its context cancelled, it may have stopped halfway, so returning nil does not complete the run.
 // To complete it regardless, end work with "return held.Complete(ctx)".
@@ -55,7 +58,7 @@ func (c *Client) Once(
 	ctx context.Context, name string, interval time.Duration, work func(context.Context, *Held) error, options ...Option,
 ) (ran bool, err error) {
 	defer c.beginWork()()
-	held, err := c.Lock(ctx, name, slices.Concat([]Option{Wait(0), Every(interval)}, options)...)
+	held, err := c.Lock(ctx, name, slices.Concat([]Option{defaultWait, Every(interval)}, options)...)
 	if errors.Is(err, ErrAlreadyDone) || errors.Is(err, ErrBusy) && ctx.Err() == nil {
 		return false, nil
 	} else if err != nil {
@@ -69,6 +72,17 @@ func (c *Client) lock(ctx context.Context, kind kind, names []string, options []
 	if err != nil {
 		return nil, err
 	}
+	if kind == oneLock && s.interval > 0 && !s.strict {
+		now := c.now()
+		s.calledAt = &now
+	}
+	if s.isWaitDefault {
+		return c.takeAfterCrash(ctx, *s)
+	}
+	return c.take(ctx, s)
+}
+
+func (c *Client) take(ctx context.Context, s *spec) (*Held, error) {
 	if s.wait > 0 {
 		if err := c.refuseWaitForItself(ctx, s); err != nil {
 			return nil, err

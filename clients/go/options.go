@@ -27,10 +27,10 @@ type Option func(*spec) error
 // client renews the lease. The default is 30 s.
 func TTL(d time.Duration) Option { return durationOption("TTL", "ttl_ms", d, ttlMin, day) }
 
-// Wait limits the wait for a busy lock. With 0 or less, the call tries once.
+// Wait limits the wait for a busy lock. With 0 or less, the call tries once, even in [Client.Once].
 func Wait(d time.Duration) Option {
 	return func(s *spec) error {
-		s.wait = min(max(d, 0), forever)
+		s.wait, s.isWaitDefault = min(max(d, 0), forever), false
 		return nil
 	}
 }

@@ -90,7 +90,7 @@ func (l *lease) free(req request, mode releaseMode) {
 		c.warn("the release failed, so the lock may stay locked until its lease expires", "lock", l.spec.name(), "error", err)
 	default:
 		if l.spec.kind == manyLocks && req.body["names"] != nil {
-			_ = c.sendRelease(request{req.path, map[string]any{"token": l.token}, forRelease}) // Frees the other locks.
+			_ = c.sendRelease(request{path: req.path, body: map[string]any{"token": l.token}, purpose: forRelease}) // Frees the other locks.
 		}
 		l.mu.Lock()
 		if !errors.Is(l.ending, ErrLost) {

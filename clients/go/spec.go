@@ -30,6 +30,8 @@ type spec struct {
 	lender         *lease // The enclosing hold whose owner this one uses.
 	interval       time.Duration
 	strict         bool
+	calledAt       *time.Duration // For a tolerant run: when the caller began to acquire. Its period counts from then.
+	isWaitDefault  bool           // Whether Once has chosen the wait, instead of its caller.
 	session        *lease
 	fields         map[string]any // The rest of the acquire's body.
 }
@@ -123,7 +125,7 @@ func (s *spec) acquire(token string, wait time.Duration) request {
 	body := maps.Clone(s.fields)
 	body["token"], body["owner"] = token, s.owner
 	if s.kind == session {
-		return request{"/v1/sessions", body, forOther}
+		return request{path: "/v1/sessions", body: body}
 	}
 	body["wait_ms"] = inMillis(wait)
 	switch s.kind {
@@ -133,11 +135,11 @@ func (s *spec) acquire(token string, wait time.Duration) request {
 			locks = append(locks, s.shares[name].addTo(map[string]any{"name": name}))
 		}
 		body["locks"] = locks
-		return request{"/v1/acquire", body, forOther}
+		return request{path: "/v1/acquire", body: body}
 	case election:
-		return request{namedPath("elections", s.name(), "/campaign"), body, forOther}
+		return request{path: namedPath("elections", s.name(), "/campaign"), body: body}
 	default:
-		return request{namedPath("locks", s.name(), "/acquire"), s.shares[s.name()].addTo(body), forOther}
+		return request{path: namedPath("locks", s.name(), "/acquire"), body: s.shares[s.name()].addTo(body), calledAt: s.calledAt}
 	}
 }
 
@@ -162,12 +164,12 @@ func (s *spec) action(p purpose, token, sessionID string) request {
 		if p == forRelease {
 			verb = "end"
 		}
-		return request{"/v1/sessions/" + url.PathEscape(sessionID) + "/" + verb, body, p}
+		return request{path: "/v1/sessions/" + url.PathEscape(sessionID) + "/" + verb, body: body, purpose: p}
 	case manyLocks:
 		body["names"] = s.names
-		return request{"/v1/" + verb, body, p}
+		return request{path: "/v1/" + verb, body: body, purpose: p}
 	default:
-		return request{namedPath("locks", s.name(), "/"+verb), body, p}
+		return request{path: namedPath("locks", s.name(), "/"+verb), body: body, purpose: p}
 	}
 }
 

@@ -31,6 +31,8 @@ type Event struct {
 	Slots    []int           `json:"slots"`
 	Cause    string          `json:"cause"`
 	Metadata json.RawMessage `json:"metadata"`
+	// Done is set when a hold with [Every] ends, and says whether that hold completed its run.
+	Done *bool `json:"done,omitempty"`
 }
 
 // A WatchOption is a setting for [Client.Watch].

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast.example/holdfast"
+	"holdfast.example/holdfast/internal/fake"
 )
 
 // A Cluster is safe for concurrent use. It opens no port and no file.
@@ -38,7 +39,7 @@ func (c *Cluster) Client(options ...holdfast.ClientOption) *holdfast.Client {
 	client, err := holdfast.New(slices.Concat([]holdfast.ClientOption{
 		holdfast.WithoutEnvironment(),
 		holdfast.WithEndpoints("http://holdfasttest.invalid"),
-		holdfast.WithTransport(transport{c}),
+		holdfast.WithTransport(fake.Transport{RoundTripper: transport{c}}),
 		holdfast.WithClock(func() time.Duration { return time.Since(start) }), // testing/synctest fakes this one.
 		holdfast.WithTimeout(time.Second),
 		holdfast.WithLongPoll(570 * time.Second), // A waiter loses its place if its request ends during an outage.

@@ -10,14 +10,15 @@ import (
 
 // table is a minimal lock state machine. Times are in milliseconds.
 type table struct {
-	now      int64
-	fence    int64
-	attempts []*attempt // Holders and waiters, in their order of arrival.
-	byToken  map[string]*attempt
-	sessions []*session // The id is the index plus one.
-	runs     map[string]run
-	delays   map[string]int64 // Until when a lock is blocked.
-	events   []holdfast.Event
+	now         int64
+	fence       int64
+	attempts    []*attempt // Holders and waiters, in their order of arrival.
+	byToken     map[string]*attempt
+	sessions    []*session // The id is the index plus one.
+	runs        map[string]run
+	openPeriods map[string]openPeriod
+	delays      map[string]int64 // Until when a lock is blocked.
+	events      []holdfast.Event
 }
 
 // An attempt is an acquire request and its current state.
@@ -42,6 +43,9 @@ type attempt struct {
 
 	granted, queued, releasing bool
 	arrivedAt, grantedAt       int64
+	hasCallTime                bool // Whether it is a tolerant run, to which calledAt and periodEnd apply.
+	calledAt, periodEnd        int64
+	completed                  bool
 	refusal                    object // The response to its token after its end.
 }
 
@@ -59,11 +63,6 @@ type session struct {
 	forced []holdfast.Grant
 }
 
-type run struct {
-	owner        string
-	fence, until int64
-}
-
 // An ending is the event emitted when a hold ends, and the error code that its token gets afterwards.
 type ending struct{ event, code string }
 
@@ -76,7 +75,10 @@ var (
 
 func newTable() table {
 	// Real fences do not fit into 32 bits either.
-	return table{fence: 1 << 48, byToken: map[string]*attempt{}, runs: map[string]run{}, delays: map[string]int64{}}
+	return table{
+		fence: 1 << 48, byToken: map[string]*attempt{}, runs: map[string]run{}, openPeriods: map[string]openPeriod{},
+		delays: map[string]int64{},
+	}
 }
 
 func (a *attempt) claimOf(name string) *claim {
@@ -123,10 +125,10 @@ func (t *table) grantWaiters() {
 	}
 	queued := map[string]bool{}
 	for _, a := range t.matching(func(a *attempt) bool { return !a.granted }) {
-		switch run := t.runs[a.Locks[0].Name]; {
-		case a.Once.Period > 0 && a.arrivedAt < run.until: // Even if the run took longer than its period.
+		switch done := t.alreadyDone(a); {
+		case done != nil:
 			t.end(a, released)
-			a.refusal = object{"code": "already_done", "owner": run.owner, "fence": run.fence, "next_in_ms": max(0, run.until-t.now)}
+			a.refusal = done
 		case slices.ContainsFunc(a.Locks, func(c *claim) bool { return queued[c.Name] || !t.fits(c) }):
 			for _, c := range a.Locks {
 				queued[c.Name] = true
@@ -158,13 +160,13 @@ func (t *table) grant(a *attempt) {
 			}
 		}
 	}
-	a.granted, a.grantedAt = true, t.now
+	a.granted, a.grantedAt, a.periodEnd = true, t.now, t.periodEnd(a)
 	t.record(a, "acquired")
 }
 
 func (t *table) release(a *attempt, done bool) {
-	if first := a.Locks[0]; done && a.granted {
-		t.runs[first.Name] = run{a.Owner, first.Fence, a.grantedAt + a.Once.Period}
+	if done && a.granted && !a.releasing && a.Once.Period > 0 {
+		t.completeRun(a)
 	}
 	if a.releasing = true; !a.granted {
 		t.end(a, released)
@@ -178,6 +180,9 @@ func (t *table) end(a *attempt, how ending) {
 		t.record(a, how.event)
 	} else if a.queued {
 		t.record(a, "left")
+	}
+	if a.granted && a.hasCallTime && !a.completed {
+		t.openPeriods[a.Name] = openPeriod{a.Once.Period, a.periodEnd}
 	}
 	if how == forced || how == expired {
 		t.delays[a.Locks[0].Name] = t.now + a.Delay
@@ -195,10 +200,14 @@ func (t *table) session(id string) *session {
 }
 
 func (t *table) record(a *attempt, kind string) {
+	var done *bool
+	if completed := a.completed; a.granted && a.refusal != nil && a.Once.Period > 0 { // A run has ended.
+		done = &completed
+	}
 	for _, c := range a.Locks {
 		t.events = append(t.events, holdfast.Event{
 			Kind: kind, Seq: uint64(len(t.events)) + 1, Name: c.Name, Owner: a.Owner, Fence: c.Fence, Mode: c.Mode,
-			Slots: c.Slots, Metadata: a.Metadata,
+			Slots: c.Slots, Metadata: a.Metadata, Done: done,
 		})
 	}
 }

@@ -64,7 +64,7 @@ func (t transport) route(request *http.Request, body *attempt) (response object)
 		name, action = cmp.Or(query.Get("name"), name), strings.Join(append(parts[:1:1], parts[2:]...), "/*/")
 	}
 	if action == "acquire" || action == "locks/*/acquire" || action == "elections/*/campaign" {
-		return t.acquire(request.Context(), name, body)
+		return t.acquire(request, name, body)
 	}
 	t.update(func() {
 		switch {
@@ -79,7 +79,10 @@ func (t transport) route(request *http.Request, body *attempt) (response object)
 	return response
 }
 
-func (t transport) acquire(ctx context.Context, name string, a *attempt) (response object) {
+func (t transport) acquire(request *http.Request, name string, a *attempt) (response object) {
+	ctx := request.Context()
+	elapsed, err := strconv.ParseInt(request.Header.Get("Holdfast-Elapsed-Ms"), 10, 64)
+	a.hasCallTime = err == nil
 	if a.Name = name; a.Locks == nil {
 		a.Locks = []*claim{&a.claim}
 	}
@@ -95,6 +98,9 @@ func (t transport) acquire(ctx context.Context, name string, a *attempt) (respon
 	}
 	t.update(func() {
 		if t.table.byToken[a.Token] == nil {
+			if a.calledAt = t.table.now; !t.following.IsZero() { // Otherwise, the client's time does not pass here.
+				a.calledAt -= elapsed
+			}
 			t.table.add(a)
 		}
 		a = t.table.byToken[a.Token]

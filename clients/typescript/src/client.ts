@@ -4,6 +4,7 @@ import { Cluster, Retries } from "./calls/cluster.js";
 import { checkFence, getElection, getLock, listLocks } from "./calls/queries.js";
 import { lockTarget, parseTarget } from "./calls/target.js";
 import { watch } from "./calls/watch.js";
+import { acquireAfterCrash } from "./holds/crash-wait.js";
 import { HeldHandle, LeadershipHandle, SessionHandle } from "./holds/handles.js";
 import { Registry } from "./holds/registry.js";
 import { readTicket } from "./holds/ticket.js";
@@ -72,7 +73,7 @@ export class Client implements AsyncDisposable {
       clock: options.clock ?? systemClock(),
       timeoutMs: inRange("timeoutMs", options.timeoutMs ?? 10_000, 1, DAY_MS),
       longPollMs: inRange("longPollMs", options.longPollMs ?? 25_000, 1000, 570_000),
-      waitMs: inRange("waitMs", options.waitMs ?? 0, 0, Infinity),
+      waitMs: options.waitMs === undefined ? undefined : inRange("waitMs", options.waitMs, 0, Infinity),
       warn,
     });
     const registry = new Registry(cluster);
@@ -103,7 +104,8 @@ export class Client implements AsyncDisposable {
 
   /**
    * Wraps a scheduled job so that it runs once per interval across all machines. If a run fails, another call may run
-   * the job again. Skipped calls return undefined.
+   * the job again. Skipped calls return undefined. Without `waitMs`, a call waits for up to a minute to find out
+   * whether the lock's holder has crashed.
    */
   once<This, Args extends unknown[], T>(
     name: string,
@@ -216,11 +218,21 @@ export class Client implements AsyncDisposable {
   }
 }
 
-async function acquire(client: Client, names: Names, options: LockOptions, defaultWaitMs = 0): Promise<HeldHandle> {
+async function acquire(
+  client: Client,
+  names: Names,
+  options: LockOptions,
+  defaultWaitMs?: number,
+): Promise<HeldHandle> {
   const registry = client[REGISTRY]();
-  const target = lockTarget(names, options);
+  const parsed = lockTarget(names, options);
+  const target = { ...parsed, calledAt: options.everyMs && !options.strict ? registry.cluster.clock() : undefined };
   const waitMs = options.waitMs === undefined ? defaultWaitMs : target.waitMs;
-  return new HeldHandle(await registry.acquire({ ...target, waitMs }, options), registry.cleanUp);
+  const acquiring =
+    waitMs === undefined
+      ? acquireAfterCrash(registry, target, options)
+      : registry.acquire({ ...target, waitMs }, options);
+  return new HeldHandle(await acquiring, registry.cleanUp);
 }
 
 function acquireWaiting(client: Client, names: Names, options: LockOptions): Promise<HeldHandle> {

@@ -23,7 +23,8 @@ export function nodeCronCoordinator(locks: Client, options: { prefix?: string } 
   const running = new Map<string, () => Promise<unknown>>();
   return {
     shouldRun(key, ttlMs) {
-      const lease = { ttlMs: Math.min(Math.max(ttlMs, 1000), DAY_MS), everyMs: REMEMBER_MS };
+      // node-cron never retries a tick, and expects an immediate decision.
+      const lease = { ttlMs: Math.min(Math.max(ttlMs, 1000), DAY_MS), everyMs: REMEMBER_MS, waitMs: 0 };
       return new Promise((decide, fail) => {
         // As the work of `once`, the task is awaited by `close()`.
         const work = () =>

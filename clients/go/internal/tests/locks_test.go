@@ -219,11 +219,11 @@ func TestReleaseOfManyThatFindsALossFreesTheRest(t *testing.T) {
 func TestOnceRunsUntilARunSucceeds(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *scene) {
 		failure := errors.New("the report failed")
-		once := func(locks *holdfast.Client, work func() error) (bool, error) {
-			return locks.Once(s.ctx, s.name, time.Hour, func(context.Context, *holdfast.Held) error { return work() })
+		once := func(locks *holdfast.Client, work func() error, options ...holdfast.Option) (bool, error) {
+			return locks.Once(s.ctx, s.name, time.Hour, func(context.Context, *holdfast.Held) error { return work() }, options...)
 		}
 		ran, err := once(s.locks, func() error {
-			same(t, must(once(s.others, nil)), false)
+			same(t, must(once(s.others, nil, holdfast.Wait(0))), false)
 			return failure
 		})
 		same(t, []any{ran, err}, []any{true, failure})

@@ -49,6 +49,20 @@ func TestFiveTickersRunAStrictJobOnceInEachInterval(t *testing.T) {
 	})
 }
 
+func TestStandInDismissesACallThatAnOutageDelayedPastItsPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := holdfasttest.NewCluster()
+		defer cluster.Close()
+		cluster.FollowClock()
+		locks, every := cluster.Client(holdfast.WithTimeout(time.Minute)), holdfast.Every(4*time.Second)
+		ok(t, must(locks.Lock(t.Context(), "job", every)).Complete(t.Context()))
+		cluster.SetReachable(false)
+		time.AfterFunc(10*time.Second, func() { cluster.SetReachable(true) })
+		same(t, as[*holdfast.AlreadyDoneError](t, errorOf(locks.Lock(t.Context(), "job", every))).NextIn, "0s")
+		ok(t, errorOf(locks.Lock(t.Context(), "job", every)))
+	})
+}
+
 func TestStandInKeepsItsQueueInAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := holdfasttest.NewCluster()

@@ -129,6 +129,7 @@ export class Attempt {
   #mayRestart({ code }: RefusedError): boolean {
     const now = this.#cluster.clock();
     if (now + PAUSE_MAX_MS >= this.#limit) return false;
+    if (code === "queue_full" && this.requests.target.isCrashWait) return false;
     if (code === "wait_timeout" || code === "queue_full") return this.#waitLeftMs() > 0;
     // The response with the grant was lost, and the hold has ended since.
     return code === "lease_expired" || code === "lease_released";
@@ -141,7 +142,9 @@ export class Attempt {
     const waitMaxMs = cluster.transport.waitClock ? Infinity : cluster.settings.longPollMs + RESEND_MARGIN_MS;
     for (;;) {
       const waitMs = this.#mayWait ? Math.ceil(Math.min(this.#waitLeftMs(), waitMaxMs)) : 0;
-      const newest = cluster.send(cluster.node, this.requests.acquire(waitMs), retries);
+      const { calledAt } = this.requests.target;
+      const elapsedMs = calledAt === undefined ? undefined : Math.floor(cluster.clock() - calledAt);
+      const newest = cluster.send(cluster.node, { ...this.requests.acquire(waitMs), elapsedMs }, retries);
       this.#open.push(newest);
       this.#keepOpen(2);
       try {

@@ -26,7 +26,7 @@ export interface Settings {
   readonly timeoutMs: number;
   readonly longPollMs: number;
   /** The default of `lock` and `withLock`. */
-  readonly waitMs: number;
+  readonly waitMs: number | undefined;
   warn(message: string): void;
 }
 

@@ -35,6 +35,10 @@ export interface Target {
   readonly waitMs: number;
   /** The locks whose current limit the caller accepts. */
   readonly anyLimit?: readonly string[];
+  /** For a tolerant run: when the caller began to acquire, on the client's clock. Its period counts from then. */
+  readonly calledAt?: number | undefined;
+  /** Whether the client has chosen the wait instead of the caller, so that a full queue ends it. */
+  readonly isCrashWait?: boolean;
 }
 
 export function lockTarget(names: Names, options: LockOptions): Target {

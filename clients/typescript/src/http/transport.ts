@@ -62,13 +62,14 @@ export class HttpTransport implements Transport {
   }
 
   async send(node: number, message: Request, signal: AbortSignal): Promise<Reply> {
-    const { path, body, purpose = "other" } = message;
+    const { path, body, purpose = "other", elapsedMs } = message;
     const url = new URL(this.endpoints[node] + path);
     const tls = url.protocol === "https:" ? this.#currentTls() : undefined;
     const key = this.#apiKey();
     const headers = {
       ...(body && { "content-type": "application/json" }),
       ...(key && { authorization: `Bearer ${key}` }),
+      ...(elapsedMs !== undefined && { "holdfast-elapsed-ms": String(elapsedMs) }),
     };
     const connection = this.#agent
       ? { ...this.#route(purpose).optionsForUserAgent(node), agent: this.#agent }

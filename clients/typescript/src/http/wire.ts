@@ -27,6 +27,8 @@ export interface Request {
   readonly isProbe?: boolean;
   /** When the first try of its call began, on the monotonic clock. */
   readonly callBegan?: number;
+  /** For a tolerant run: how long ago its caller began to acquire, in whole milliseconds. */
+  readonly elapsedMs?: number | undefined;
 }
 
 /** A request whose success `read` understands. It returns undefined for a response that is not the expected one. */
@@ -47,6 +49,8 @@ export interface Transport {
   readonly endpoints: readonly string[];
   /** How many connections may be open at a time. */
   readonly socketsMax: number;
+  /** Whether it is the in-memory fake, whose holders never crash. */
+  readonly isFake?: boolean;
   /** The clock of `waitMs`, if it is not the client's. */
   readonly waitClock?: () => number;
   send(node: number, request: Request, signal: AbortSignal): Promise<Reply>;

@@ -19,7 +19,7 @@ export interface ClientOptions {
   timeoutMs?: number | undefined;
   /** How often a waiting request is sent again. Keep it below your load balancer's idle timeout. Default: 25 s. */
   longPollMs?: number | undefined;
-  /** The default `waitMs` for `lock` and `withLock`. Other methods ignore it. Default: 0. */
+  /** The default `waitMs` for `lock` and `withLock`. Other methods ignore it. */
   waitMs?: number | undefined;
   /** A custom `http.Agent`, for example for a proxy. `certs` still applies. The client does not destroy the agent. */
   agent?: object | undefined;
@@ -47,7 +47,10 @@ export interface SessionOptions extends CallOptions {
 }
 
 export interface HoldOptions extends SessionOptions {
-  /** How long to wait in the queue. 0 tries once, `Infinity` has no limit. Default: 0, in an election `Infinity`. */
+  /**
+   * How long to wait in the queue. 0 tries once, `Infinity` has no limit. Default: 0, in an election `Infinity`. With
+   * `everyMs` and without `minHoldMs`, the default outlasts a crashed holder's lease, if that takes at most a minute.
+   */
   waitMs?: number | undefined;
   /** Uses this session's lease instead of `ttlMs`. */
   session?: Session | undefined;

@@ -55,6 +55,8 @@ export interface LockEvent {
   readonly slots: readonly number[];
   readonly waitedMs?: number;
   readonly heldMs?: number;
+  /** When a hold with `everyMs` ends: whether it completed its run. */
+  readonly done?: boolean;
 }
 
 /** Events were missed: read the state again. */

@@ -4,29 +4,27 @@ import { EventEmitter } from "node:events";
 import type { Claim } from "../calls/target.js";
 import type { Fields } from "../http/wire.js";
 import { testClock } from "./clock.js";
+import { type RunHold, type RunRequest, Runs } from "./runs.js";
 
 /** An acquire, with the fields of the HTTP API. */
-export interface Asked {
+export interface Asked extends RunRequest {
   readonly token: string;
-  readonly owner: string;
   readonly claims: readonly Claim[];
-  readonly arrivedAt: number;
   readonly ttl_ms?: number;
   readonly session?: string;
   readonly delay_ms?: number;
   readonly min_hold_ms?: number;
   readonly max_hold_ms?: number;
-  readonly once?: { period_ms: number };
   metadata?: unknown;
 }
 
-export interface Hold {
+export interface Hold extends RunHold {
   readonly asked: Asked;
   readonly claim: Claim;
-  readonly fence: number;
   readonly slots: number[] | undefined;
-  readonly since: number;
   releasing?: boolean;
+  /** Whether its release has completed its run. */
+  done?: boolean;
 }
 
 export class Table {
@@ -37,7 +35,7 @@ export class Table {
   readonly changes = new EventEmitter().setMaxListeners(0);
   /** The error code for each token whose hold or wait has ended. */
   readonly endings = new Map<string, Fields>();
-  readonly #runs = new Map<string, { owner: string; fence: number; until: number }>();
+  readonly #runs = new Runs();
   readonly #delays = new Map<string, number>();
   /** Above 2^48, like the fences of a cluster, so that a test finds a column that is too narrow. */
   #fence = 2 ** 48;
@@ -77,7 +75,8 @@ export class Table {
       const taken = new Set(this.holders(claim.name).flatMap((it) => it.slots ?? []));
       const slots: number[] = [];
       for (let slot = 0; slots.length < (claim.permits ?? 0); slot++) if (!taken.has(slot)) slots.push(slot);
-      const hold = { asked, claim, fence: ++this.#fence, slots: claim.limit ? slots : undefined, since: this.now() };
+      const times = { since: this.now(), periodEnd: this.#runs.periodEnd(claim.name, asked) };
+      const hold = { asked, claim, fence: ++this.#fence, slots: claim.limit ? slots : undefined, ...times };
       this.holds.push(hold);
       this.emit("acquired", asked, claim, { fence: hold.fence, slots: hold.slots, metadata: asked.metadata ?? {} });
     }
@@ -96,12 +95,11 @@ export class Table {
   }
 
   release(hold: Hold, done: boolean): void {
-    const { asked, claim, fence, since } = hold;
-    if (done && asked.once) {
-      this.#runs.set(claim.name, { owner: asked.owner, fence, until: since + asked.once.period_ms });
-    }
+    if (hold.releasing) return;
+    if (done) this.#runs.complete(hold.claim.name, hold, this.now());
+    hold.done = done;
     hold.releasing = true;
-    this.endings.set(asked.token, { code: "lease_released" });
+    this.endings.set(hold.asked.token, { code: "lease_released" });
   }
 
   force(name: string): void {
@@ -115,7 +113,8 @@ export class Table {
   end(hold: Hold, event: "released" | "forced" | "handed_over"): void {
     this.holds = this.holds.filter((it) => it !== hold);
     this.endings.set(hold.asked.token, { code: event === "forced" ? "lease_forced" : "lease_released" });
-    this.emit(event, hold.asked, hold.claim, { fence: hold.fence, cause: event });
+    if (!hold.done) this.#runs.leaveOpen(hold.claim.name, hold);
+    this.emit(event, hold.asked, hold.claim, { fence: hold.fence, cause: event, done: hold.asked.once && !!hold.done });
   }
 
   /** Ends the released holds whose minimum hold is over, and serves the queue in order. */
@@ -135,12 +134,8 @@ export class Table {
   }
 
   #obstacle(asked: Asked, { name, mode, limit, permits = 0 }: Claim): Fields | undefined {
-    const run = this.#runs.get(name);
-    // A run that took longer than its period still dismisses the waiters of that period.
-    if (asked.once && run && asked.arrivedAt < run.until) {
-      const next_in_ms = Math.max(run.until - this.now(), 0);
-      return { code: "already_done", owner: run.owner, fence: run.fence, next_in_ms };
-    }
+    const alreadyDone = this.#runs.refusal(name, asked, this.now());
+    if (alreadyDone) return alreadyDone;
     const holders = this.holders(name);
     const [first] = holders;
     if (first && first.claim.limit !== limit) return { code: "limit_conflict", name, limit: first.claim.limit };

@@ -16,11 +16,12 @@ export class MemoryTransport implements Transport {
   readonly endpoints = [`memory:${randomUUID()}`];
   readonly table = new Table();
   readonly socketsMax = Infinity;
+  readonly isFake = true;
   readonly waitClock = this.table.clock;
   reachable = true;
   readonly #sessions: Fields[] = [];
 
-  async send(_node: number, { path, body = {} }: Request, signal: AbortSignal): Promise<Reply> {
+  async send(_node: number, { path, body = {}, elapsedMs }: Request, signal: AbortSignal): Promise<Reply> {
     if (!this.reachable) throw new Failure("the test has made the cluster unreachable", "foreign");
     const [route = "", search] = path.split("?");
     const query = new URLSearchParams(search);
@@ -30,7 +31,8 @@ export class MemoryTransport implements Transport {
       return { status: 200, headers, text: this.#stream(query, since, signal) };
     }
     this.table.grantNext();
-    const response = await this.#respond(route, query, body, signal);
+    const calledAt = elapsedMs === undefined ? undefined : this.table.now() - elapsedMs;
+    const response = await this.#respond(route, query, { ...body, calledAt }, signal);
     this.table.grantNext();
     return { status: response.code ? 409 : 200, headers: {}, text: [JSON.stringify(response)] };
   }
