@@ -113,7 +113,8 @@ type Grant struct {
 }
 
 // Context returns a context that is cancelled when the lock is lost or released; [context.Cause] says why. It inherits
-// the values of the context that acquired the lock, but not its cancellation.
+// the values of the context that acquired the lock, but not its cancellation. When a process resumes after its lease
+// has expired, this context reports the loss immediately, and derived contexts within 250 ms.
 func (h *Held) Context() context.Context { return h.lease.context() }
 
 // Err returns nil while the lock is held, then a [*LostError] or [ErrReleased]. It only reads the clock, so call it

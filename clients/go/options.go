@@ -74,6 +74,7 @@ func Permits(n, limit int) Option {
 
 // AnyLimit accepts the current limit of a lock that is in use, if it differs from the one in [Permits] and is large
 // enough for the permits. Use it while you roll out a new limit. In [Client.LockMany], it applies to all the locks.
+// A call that waits for its own permits does not fail with [ErrDeadlock], because only the cluster knows the limit.
 func AnyLimit() Option {
 	return func(s *spec) error {
 		s.anyLimit = true

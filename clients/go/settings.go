@@ -55,7 +55,8 @@ func WithTimeout(d time.Duration) ClientOption { return func(s *settings) { s.ti
 // The default is 25 s.
 func WithLongPoll(d time.Duration) ClientOption { return func(s *settings) { s.longPoll = d } }
 
-// WithLogger sets where losses and failed releases are logged. The default is [slog.Default].
+// WithLogger sets where losses and failed releases are logged. The default is [slog.Default]. If the handler panics,
+// the client recovers and drops that message.
 func WithLogger(logger *slog.Logger) ClientOption { return func(s *settings) { s.logger = logger } }
 
 // WithClock replaces the monotonic clock used for deadlines. Tests can move it forward to simulate a lost lock.

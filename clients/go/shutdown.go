@@ -34,7 +34,8 @@ func (c *Client) Close() error {
 // the first one.
 //
 // When called from one of those callbacks, or with its context, Shutdown returns immediately and continues in the
-// background. The callbacks then have until the deadline of ctx, or 5 s if there is none.
+// background. The callbacks then have until the deadline of ctx, or 5 s if there is none. A callback that waits for a
+// Shutdown on another goroutine must therefore pass its own context, or the two wait for each other.
 func (c *Client) Shutdown(ctx context.Context) error {
 	isFirst, isInside := !c.closing.Swap(true), c.isInsideWork(ctx)
 	switch {

@@ -205,7 +205,11 @@ export class Client implements AsyncDisposable {
    * released. If that takes longer than `timeoutMs`, the remaining leases are left to expire. The process can exit
    * without calling this method.
    *
-   * When called from such a callback, it returns immediately and releases the locks after the callback finishes.
+   * When called from such a callback, or from a timer or server that was started there, it returns immediately and
+   * releases the locks after the callback finishes. In a signal handler, it always waits.
+   *
+   * `lead` and calls that are still acquiring reject with a plain `HoldfastError`. `withLock` and jobs whose callback
+   * is running reject with `LockLostError`.
    */
   close(): Promise<void>;
   close(options: CloseOptions): Promise<void>;

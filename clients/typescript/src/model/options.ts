@@ -15,15 +15,21 @@ export interface ClientOptions {
   apiKey?: string | undefined;
   /** A file containing the API key. Overrides `apiKey`. Default: `HOLDFAST_API_KEY_FILE`. */
   apiKeyFile?: string | undefined;
-  /** How long to retry a request before throwing `UnreachableError`. Default: 10 s. */
+  /**
+   * How long to retry a request before throwing `UnreachableError`. Default: 10 s. Campaigns without `waitMs` retry six
+   * times as long. So do watches, observers and unlimited waits, once they have reached the cluster.
+   */
   timeoutMs?: number | undefined;
   /** How often a waiting request is sent again. Keep it below your load balancer's idle timeout. Default: 25 s. */
   longPollMs?: number | undefined;
   /** The default `waitMs` for `lock` and `withLock`. Other methods ignore it. */
   waitMs?: number | undefined;
-  /** A custom `http.Agent`, for example for a proxy. `certs` still applies. The client does not destroy the agent. */
+  /**
+   * A custom `http.Agent`, such as `new HttpsProxyAgent(url, { keepAlive: true })`. `certs` still applies. Renewals
+   * share its connections with waiters, so its `maxSockets` must be at least 8. The client does not destroy the agent.
+   */
   agent?: object | undefined;
-  /** Receives warnings, such as lost locks and failed releases. Default: `console`. */
+  /** Receives warnings, such as lost locks and failed releases. Its own errors are ignored. Default: `console`. */
   logger?: { warn(message: string): void } | undefined;
   /** Monotonic milliseconds. The default also counts while the machine is suspended. */
   clock?: (() => number) | undefined;
@@ -85,7 +91,10 @@ export interface LockOptions extends HoldOptions, Share {
   metadata?: Metadata | undefined;
 }
 
-/** One lock, or up to 64 locks that are acquired atomically. */
+/**
+ * One lock, or up to 64 locks that are acquired atomically. A call for several locks does not accept `session`,
+ * `metadata`, `delayMs`, `everyMs`, `minHoldMs` or `maxHoldMs`.
+ */
 export type Names = string | readonly (string | ({ name: string } & Share))[];
 
 export interface CampaignOptions extends HoldOptions {

@@ -8,6 +8,8 @@ import { MemoryTransport } from "./transport.js";
 /**
  * An in-memory `Client` for unit tests. It opens no connections and ignores the environment variables for endpoints and
  * credentials. To simulate another client, acquire a lock with a different `owner`.
+ *
+ * The fake timers of Jest and Vitest advance its time and end its waits. They do not affect a real client.
  */
 export class FakeClient extends Client {
   constructor(options: Pick<ClientOptions, "logger" | "waitMs"> = {}) {
