@@ -20,6 +20,7 @@ mod sentinel;
 mod shutdown;
 mod transactions;
 mod upstream;
+mod upstream_password;
 
 use holdfast_tests::{Cluster, Node, PATIENCE, RedisConnection, RedisReply, Setup, eventually};
 

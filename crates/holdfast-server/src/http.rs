@@ -8,6 +8,7 @@ mod cors;
 mod credentials;
 mod error;
 mod extract;
+mod locality;
 mod middleware;
 mod origin;
 mod request_id;

@@ -16,6 +16,11 @@ pub(crate) struct RealRedis {
 
 impl RealRedis {
     pub(crate) async fn start() -> Option<Self> {
+        Self::start_with("").await
+    }
+
+    /// Starts a server with more options, separated by spaces.
+    pub(crate) async fn start_with(options: &str) -> Option<Self> {
         require(Path::new(PROGRAM).exists(), PROGRAM).then_some(())?;
         let address = LoopbackHost::choose().reserve(1)[0].client;
         let mut command = Command::new(PROGRAM);
@@ -27,6 +32,7 @@ impl RealRedis {
             "--save",
             "",
         ]);
+        command.args(options.split_whitespace());
         let server = Self { address, process: command.stdout(Stdio::null()).spawn().unwrap() };
         eventually(PATIENCE, "Redis listens", async || TcpStream::connect(address).ok()).await;
         Some(server)

@@ -16,17 +16,17 @@ impl ConnectionState<'_> {
             }
             Some(None) => return Err(Reply::error("ERR Protocol version is not an integer or out of range")),
         };
-        let (mut options, mut password, mut name) = (args.get(2..).unwrap_or_default(), None, None);
+        let (mut options, mut login, mut name) = (args.get(2..).unwrap_or_default(), None, None);
         while let [option, rest @ ..] = options {
             match (word(option).as_str(), rest) {
-                ("auth", [_user, given, rest @ ..]) => (password, options) = (Some(given), rest),
+                ("auth", [user, password, rest @ ..]) => (login, options) = (Some((user, password)), rest),
                 ("setname", [given, rest @ ..]) => (name, options) = (Some(given), rest),
                 // Do not echo the option, because it may be a misplaced password.
                 _ => return Err(Reply::error("ERR Syntax error in HELLO option")),
             }
         }
-        if let Some(password) = password {
-            self.redis.authenticate(&mut self.caller, password).await?;
+        if let Some((user, password)) = login {
+            self.authenticate(Some(user), password).await?;
         }
         self.admit("hello").await?;
         if let Some(name) = name {
@@ -49,11 +49,21 @@ impl ConnectionState<'_> {
         Reply::Map(fields.map(|(name, value)| (text(name), value)).collect())
     }
 
-    /// Handles `AUTH`. The password identifies the caller, and any user name is ignored.
     pub(super) async fn auth(&mut self, args: &[Bytes]) -> Result<Reply, Reply> {
-        let ([_, password] | [_, _, password]) = args else { return Err(errors::SYNTAX) };
-        self.redis.authenticate(&mut self.caller, password).await?;
+        match args {
+            [_, password] => self.authenticate(None, password).await?,
+            [_, user, password] => self.authenticate(Some(user), password).await?,
+            _ => return Err(errors::SYNTAX),
+        }
         self.establish()?;
         Ok(Reply::OK)
+    }
+
+    /// The password identifies the caller. Only the old Redis looks at the user name.
+    async fn authenticate(&mut self, user: Option<&[u8]>, password: &[u8]) -> Result<(), Reply> {
+        match self.is_sentinel() {
+            true => self.redis.authenticate(&mut self.caller, password).await,
+            false => self.router.authenticate(&mut self.caller, user, password).await,
+        }
     }
 }

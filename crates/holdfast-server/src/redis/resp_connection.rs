@@ -224,8 +224,16 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
     }
 
     async fn change_subscriptions(&mut self, request: &Request) {
-        let mut replies = self.state.change_subscriptions(request).await;
         let is_unsubscribe = request.command.name.ends_with("unsubscribe");
+        if !is_unsubscribe
+            && !self.state.is_sentinel()
+            && let Err(reply) = self.mirror.admit(&self.state.caller).await
+        {
+            // Libraries only subscribe again after an outage if the connection ends.
+            self.state.must_close |= reply.error_kind() != Some(ErrorKind::NoAuth);
+            return self.send(&reply);
+        }
+        let mut replies = self.state.change_subscriptions(request).await;
         if is_unsubscribe {
             self.deliver_backlog().await;
             if !self.state.must_close {
@@ -234,7 +242,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             self.state.subscriber.take_if(|subscriber| subscriber.count() == 0);
         }
         if !self.state.is_sentinel() {
-            match self.mirror.follow(self.state.subscriber.as_ref()).await {
+            match self.mirror.follow(&self.state.caller, self.state.subscriber.as_ref()).await {
                 // Messages must follow the subscribe confirmation and precede the unsubscribe confirmation.
                 Ok(messages) if is_unsubscribe => replies = [messages, replies].concat(),
                 Ok(messages) => replies.extend(messages),
@@ -310,7 +318,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         if self.state.must_close {
             return;
         }
-        match self.mirror.take_messages(self.state.subscriber.as_ref()).await {
+        match self.mirror.take_messages(&self.state.caller, self.state.subscriber.as_ref()).await {
             Ok(messages) => self.send_all(&messages),
             Err(reply) => self.close_with(&reply),
         }
@@ -344,7 +352,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             }
             self.state.redis.metrics().count_error(kind);
             // Closing the connection makes the client's pool reconnect with fresh credentials.
-            let is_outdated = kind == ErrorKind::NoAuth && self.state.caller.has_password();
+            let is_outdated = kind == ErrorKind::NoAuth && self.state.caller.has_authenticated();
             // Most clients only go back to their load balancer or Sentinels when the connection closes.
             let is_cut_off = kind == ErrorKind::Loading && self.state.redis.is_cut_off();
             self.state.must_close |= is_outdated || is_cut_off || kind == ErrorKind::TooManyClients;

@@ -10,6 +10,7 @@ use crate::access::{NoSigner, Revision};
 use crate::context::{PresentedToken, RequestContext, Verdict};
 use crate::error::{ServiceError, ServiceResult};
 use crate::operation::Operation;
+use crate::service::Service;
 
 /// How long a wait may outlast its token. Clients repeat a waiting request every 25 s, with their newest token, and keep
 /// their place in the queue that way.
@@ -17,6 +18,15 @@ const WAIT_GRACE: Duration = Duration::from_secs(30);
 
 const UNDECIDED: &str = "This node does not know the key of this identity token, and cannot fetch the issuer's keys right now. \
  Nothing was changed. Retry, or use another node. If the error persists, check the node's log.";
+
+impl Service {
+    /// Whether the caller has a valid certificate, API key or identity token, whatever its permissions.
+    pub(crate) async fn is_identified(&self, context: &RequestContext) -> ServiceResult<bool> {
+        let revision = self.access.current();
+        authenticate(context, &revision).await?;
+        Ok(revision.rules.identify(context.credentials()).name().is_some())
+    }
+}
 
 /// Verifies the request's identity token unless it has been verified already. May wait for the issuer's keys.
 pub(super) async fn authenticate(context: &RequestContext, revision: &Revision) -> ServiceResult<()> {

@@ -9,6 +9,7 @@ use tokio::time::{Instant, timeout_at};
 use crate::error::ServiceError;
 
 pub(super) const NO_AUTH: &str = "Authentication required.";
+pub(super) const WRONG_PASSWORD: &str = "invalid username-password pair or user is disabled.";
 
 /// Clients retry after `LOADING`, so it must only be used when the command had no effect.
 pub(super) fn reply_of(error: &ServiceError) -> Reply {

@@ -16,5 +16,5 @@ mod server;
 mod switch;
 
 pub use self::forward::{Mirror, Router};
-pub use self::node::{Upstream, UpstreamMetrics};
+pub use self::node::{Locality, Upstream, UpstreamMetrics};
 pub use self::server::UpstreamConfig;

@@ -11,19 +11,23 @@ use holdfast_replica::requests::{COMMIT_TIME_MIN, KeyCall, KeyQuota};
 use tokio::time::Instant;
 
 use super::caller::{RedisCaller, Request};
+use super::login::Login;
 use crate::checks::CommandCheck;
 use crate::context::{Authorization, RequestContext};
 use crate::error::ServiceError;
 use crate::operation::{Operation, Scope};
-use crate::redis::errors::{NO_AUTH, reply_of, too_late, within};
+use crate::redis::errors::{NO_AUTH, WRONG_PASSWORD, reply_of, too_late, within};
 use crate::redis::state::{RedisService, is_warning_due};
 
-const WRONG_PASSWORD: &str = "invalid username-password pair or user is disabled.";
-
 impl RedisService {
-    /// Makes an API key or a token the caller's credentials. A cluster that enforces no access policy ignores any other
-    /// password, because programs that move from Redis have one in their URL.
-    pub async fn authenticate(&self, caller: &mut RedisCaller, password: &[u8]) -> Result<(), Reply> {
+    /// Returns the caller with new credentials. A cluster that enforces no access policy does not reject an ordinary
+    /// password here, because programs that move from Redis have one in their URL.
+    pub(crate) async fn with_credentials(
+        &self,
+        caller: &RedisCaller,
+        user: Option<&[u8]>,
+        password: &[u8],
+    ) -> Result<RedisCaller, Reply> {
         let mut candidate = caller.clone();
         candidate.client.authorization = Authorization::from_secret(password);
         let is_enforced = self.service.access.current().rules.enforces_text();
@@ -37,13 +41,26 @@ impl RedisService {
             }
             result => result.map_err(|error| reply_of(&error))?,
         }
-        if !is_enforced && self.password_logged.set(()).is_ok() {
+        // Only a node with an old Redis ever needs the password again.
+        if self.other_store.get().is_some() {
+            candidate.login = Arc::new(Login::new(user.into_iter().chain([password])));
+        }
+        Ok(candidate)
+    }
+
+    /// Handles the credentials of `AUTH` or `HELLO` without asking the old Redis, as the Sentinel port does.
+    pub async fn authenticate(&self, caller: &mut RedisCaller, password: &[u8]) -> Result<(), Reply> {
+        *caller = self.with_credentials(caller, None, password).await?;
+        Ok(())
+    }
+
+    /// Warns, once, that a password was accepted without being checked.
+    pub(crate) fn note_unchecked_password(&self) {
+        if !self.service.access.current().rules.enforces_text() && self.password_logged.set(()).is_ok() {
             tracing::warn!(
                 "a Redis client has sent a password: no access policy is enforced, so any is accepted"
             );
         }
-        *caller = candidate;
-        Ok(())
     }
 
     /// Requires a known caller, for a command that touches no key.

@@ -10,6 +10,7 @@ use holdfast_redis::{Command, Kind};
 use holdfast_replica::runtime::CALL_TIMEOUT;
 use tokio::time::Instant;
 
+use super::login::Login;
 use crate::context::Client;
 
 /// The sender of a connection's commands.
@@ -20,6 +21,7 @@ pub struct RedisCaller {
     /// Time spent behind commands that the cluster could not complete. It shortens the next command's deadline.
     pub time_lost: Duration,
     pub(crate) client: Client,
+    pub(crate) login: Arc<Login>,
     /// Unique at this node.
     pub(crate) connection: u64,
     pub(crate) owner: Owner,
@@ -36,8 +38,13 @@ impl RedisCaller {
             owner: owner_of("", client.address),
             request_id: format!("redis-{connection}"),
             client,
+            login: Self::no_login(),
             connection,
         }
+    }
+
+    pub(crate) fn no_login() -> Arc<Login> {
+        Arc::new(Login::new([]))
     }
 
     /// Sets the owner label for the connection's locks. An empty name restores the default.
@@ -50,9 +57,9 @@ impl RedisCaller {
         Instant::now() + CALL_TIMEOUT.saturating_sub(self.time_lost)
     }
 
-    /// Whether the client has presented an API key or an identity token.
-    pub fn has_password(&self) -> bool {
-        self.client.has_authorization()
+    /// Whether the client has presented an API key or an identity token, or has been let in by the old Redis.
+    pub fn has_authenticated(&self) -> bool {
+        self.client.has_authorization() || self.login.was_accepted()
     }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! The connection's own state stays at the node, so a switch closes no connection.
 
+mod authentication;
 mod blocking;
 mod gate;
 mod mirror;

@@ -1,5 +1,6 @@
 //! A node's migration state, its queries to other members, and its background tasks.
 
+mod clients;
 mod direct_writes;
 mod health;
 mod left_behind;
@@ -10,6 +11,7 @@ mod probe;
 mod state;
 mod traffic;
 
+pub use self::clients::Locality;
 pub use self::health::UpstreamMetrics;
 pub(super) use self::members::{BEGIN_GENERATION, EXPLAIN, IS_READY, OBSERVE, Reports};
 pub(super) use self::state::CounterGuard;

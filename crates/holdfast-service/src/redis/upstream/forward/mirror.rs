@@ -10,6 +10,7 @@ use holdfast_core::upstream::{Phase, Stage};
 use holdfast_redis::{ErrorKind, Protocol, REPLY_BYTES_MAX, Reply};
 use holdfast_replica::requests::Consistency;
 
+use crate::redis::connection::caller::RedisCaller;
 use crate::redis::pubsub::channels::{Subscriber, Topic};
 use crate::redis::upstream::node::{CounterGuard, Upstream};
 use crate::redis::upstream::server::{Fault, Link, command};
@@ -40,6 +41,15 @@ impl<'a> Mirror<'a> {
         Self { upstream, listener: None, unmirrored: None, seen: Stage::default() }
     }
 
+    /// Fails if the caller's subscriptions may not be mirrored. Call it before subscribing: a client that is rejected here
+    /// can still authenticate, whereas any error of [`Self::follow`] ends the connection.
+    pub async fn admit(&self, caller: &RedisCaller) -> Result<(), Reply> {
+        if self.upstream.stage().phase.is_local() {
+            return Ok(());
+        }
+        self.upstream.admit(caller, self.listener.is_some()).await
+    }
+
     /// Resolves when [`Self::take_messages`] has something to do. Cancel-safe.
     pub async fn next_event(&mut self) {
         if self.listener.is_none() && self.unmirrored.is_none() {
@@ -59,18 +69,26 @@ impl<'a> Mirror<'a> {
     }
 
     /// The upstream's messages. After an error the connection must end, because it may have missed some.
-    pub async fn take_messages(&mut self, subscriber: Option<&Subscriber>) -> Result<Vec<Reply>, Reply> {
+    pub async fn take_messages(
+        &mut self,
+        caller: &RedisCaller,
+        subscriber: Option<&Subscriber>,
+    ) -> Result<Vec<Reply>, Reply> {
         if let Some(fault) = self.listener.as_ref().and_then(|listener| listener.fault.as_ref()) {
             return Err(ended(&self.upstream.describe(fault)));
         }
         if has_switched(&self.seen, &self.upstream.stage()) {
-            return self.follow(subscriber).await;
+            return self.follow(caller, subscriber).await;
         }
         Ok(self.listener.as_mut().map(|listener| listener.messages()).unwrap_or_default())
     }
 
     /// Like [`Self::take_messages`], after a change of the subscriptions.
-    pub async fn follow(&mut self, subscriber: Option<&Subscriber>) -> Result<Vec<Reply>, Reply> {
+    pub async fn follow(
+        &mut self,
+        caller: &RedisCaller,
+        subscriber: Option<&Subscriber>,
+    ) -> Result<Vec<Reply>, Reply> {
         if subscriber.is_some() {
             self.upstream.wait_until_decided().await?;
         }
@@ -80,6 +98,7 @@ impl<'a> Mirror<'a> {
         let before = std::mem::replace(&mut self.seen, self.upstream.stage());
         match subscriber {
             Some(subscriber) if !self.seen.phase.is_local() => {
+                Box::pin(self.upstream.admit(caller, self.listener.is_some())).await?;
                 Box::pin(self.listen(subscriber, was_unmirrored)).await.map_err(|why| ended(&why))
             }
             Some(_) if was_unmirrored && before.migration_epoch != self.seen.migration_epoch => {

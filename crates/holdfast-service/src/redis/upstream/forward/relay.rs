@@ -103,17 +103,21 @@ impl Router<'_> {
     }
 
     /// Takes or opens the connection's link, ready for the next command. The link closes unless the caller puts it back.
+    ///
+    /// Every forwarded command passes through here, so this is where the client's own credentials are checked.
     pub(super) async fn take_link(
         &mut self,
         caller: &RedisCaller,
         permit: &ForwardPermit<'_>,
     ) -> Result<Box<OpenLink>, Reply> {
-        let is_usable = |open: &mut OpenLink| {
+        let is_usable = |open: &mut Box<OpenLink>| {
             open.migration_epoch == permit.migration_epoch
                 && open.link.protocol == self.protocol
                 && open.link.is_open()
         };
-        let kept = self.link.take().take_if(|open| is_usable(open));
+        let has_link = self.link.as_mut().is_some_and(is_usable);
+        within(permit.deadline, self.upstream.admit(caller, has_link)).await??;
+        let kept = self.link.take().filter(|_| has_link);
         let prepare = async {
             let mut open = match kept {
                 Some(open) => open,

@@ -55,6 +55,20 @@ impl UpstreamConfig {
         Ok(link)
     }
 
+    /// Whether the master at this `HOST:PORT` lets in a client that sends `AUTH` with these arguments, or no `AUTH` if
+    /// there are none.
+    pub(crate) async fn accepts(&self, address: &str, arguments: &[Bytes]) -> Result<bool, Fault> {
+        let mut link = self.open(&resolve(address, TIMEOUT).await?, Protocol::Resp2).await?;
+        if !arguments.is_empty() {
+            match link.call([&command(&["AUTH"]), arguments].concat()).await {
+                // Several libraries ignore this error, and continue without a password.
+                Err(Fault::Refused { line, .. }) if line.contains("without any password configured") => {}
+                result => return is_accepted(result),
+            }
+        }
+        is_accepted(link.call(command(&["PING"])).await)
+    }
+
     pub(super) async fn open(&self, endpoint: &Endpoint, protocol: Protocol) -> Result<Link, Fault> {
         let stream = timeout(TIMEOUT, self.open_stream(endpoint)).await.unwrap_or(Err(Fault::Timeout))?;
         Ok(Link::new(stream, protocol))
@@ -100,6 +114,19 @@ impl UpstreamConfig {
         let refused =
             || Fault::Unusable(format!("it rejected the user or the password in {}", path.display()));
         link.try_call(auth).await?.map(drop).ok_or_else(refused)
+    }
+}
+
+/// Tells a verdict on the credentials from other errors, of which only the code is kept: the rest may echo a password.
+fn is_accepted(result: Result<Reply, Fault>) -> Result<bool, Fault> {
+    const REJECTIONS: [&str; 4] = ["WRONGPASS", "NOAUTH", "NOPERM", "ERR invalid"];
+    match result {
+        Ok(_) => Ok(true),
+        Err(Fault::Refused { line, .. }) if REJECTIONS.iter().any(|code| line.starts_with(code)) => Ok(false),
+        Err(Fault::Refused { command, line }) => {
+            Err(Fault::Refused { command, line: line.chars().take_while(char::is_ascii_uppercase).collect() })
+        }
+        Err(fault) => Err(fault),
     }
 }
 

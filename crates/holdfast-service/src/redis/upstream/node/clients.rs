@@ -1,0 +1,148 @@
+//! Decides on whose behalf the node may use its login to the old Redis.
+//!
+//! An enforced access policy decides that by itself. Without one, the node would give every client the access of its
+//! own password, so a client must be known to the cluster or have credentials that the old Redis accepts.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use holdfast_access::{Basis, Decision, RequiredPermission};
+use holdfast_api::latest::ErrorCode;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+use super::state::Upstream;
+use crate::context::RequestContext;
+use crate::error::{ServiceError, ServiceResult};
+use crate::redis::connection::login::Login;
+use crate::redis::upstream::server::Fault;
+
+/// How long the node relies on the old Redis having accepted a login.
+const ACCEPTED_FOR: Duration = Duration::from_secs(60);
+const ACCEPTED_MAX: usize = 4_096;
+/// The maximum number of concurrent checks, each of which opens a connection to the old Redis.
+const CHECKS_MAX: usize = 8;
+
+/// Where an HTTP request comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Locality {
+    /// Over loopback, with no sign of a proxy.
+    ThisMachine,
+    /// From anywhere else.
+    Elsewhere,
+}
+
+/// The logins that the old Redis has recently accepted.
+pub(super) struct AcceptedLogins {
+    /// The time of each login's last check, by its hash.
+    checked_at: Mutex<HashMap<[u8; 32], Instant>>,
+    checks: Semaphore,
+}
+
+impl Default for AcceptedLogins {
+    fn default() -> Self {
+        Self { checked_at: Mutex::default(), checks: Semaphore::new(CHECKS_MAX) }
+    }
+}
+
+impl AcceptedLogins {
+    /// Runs `check` unless it has succeeded for this login within [`ACCEPTED_FOR`].
+    async fn check(
+        &self,
+        login: &Login,
+        check: impl Future<Output = Result<bool, Fault>>,
+    ) -> Result<bool, Fault> {
+        let is_cached = || self.checked_at.lock().get(&login.hash).is_some_and(is_recent);
+        if is_cached() {
+            return Ok(true);
+        }
+        let _permit = self.checks.acquire().await;
+        // The connections of a pool share one login, which another of them may have checked meanwhile.
+        if is_cached() {
+            return Ok(true);
+        }
+        let begun = Instant::now();
+        let is_accepted = Box::pin(check).await?;
+        let mut checked_at = self.checked_at.lock();
+        checked_at.retain(|_, at| is_recent(at));
+        if is_accepted && checked_at.len() < ACCEPTED_MAX {
+            checked_at.insert(login.hash, begun);
+        }
+        Ok(is_accepted)
+    }
+}
+
+fn is_recent(at: &Instant) -> bool {
+    at.elapsed() < ACCEPTED_FOR
+}
+
+impl Upstream {
+    /// Whether the node logs in to the old Redis with a password, and no enforced policy says who may benefit from that.
+    pub(crate) fn guards_login(&self) -> bool {
+        self.config.as_ref().is_some_and(|config| config.password_file.is_some())
+            && !self.service.access.current().rules.enforces_text()
+    }
+
+    /// Whether the old Redis accepts a client's own credentials.
+    pub(crate) async fn accepts(&self, login: &Login) -> Result<bool, Fault> {
+        let Some(config) = &self.config else { return Ok(false) };
+        let check = async { config.accepts(&self.master(config).await?.address, &login.arguments).await };
+        let is_accepted = self.accepted_logins.check(login, check).await?;
+        if is_accepted {
+            login.note_accepted();
+        }
+        Ok(is_accepted)
+    }
+
+    /// Requires a caller who may move the old Redis's keys and see their names. On an open cluster, the `admin`
+    /// permission does not prove that, because everybody has it.
+    pub(crate) fn require_administrator(
+        &self,
+        context: &RequestContext,
+        locality: Locality,
+    ) -> ServiceResult<()> {
+        if !self.guards_login() || locality == Locality::ThisMachine {
+            return Ok(());
+        }
+        let revision = self.service.access.current();
+        let principal = revision.rules.identify(context.credentials());
+        let code = match (principal.name(), principal.decide(RequiredPermission::Admin)) {
+            (Some(_), Decision::Allowed(Basis::Certificate | Basis::Line(_))) => return Ok(()),
+            (Some(_), _) => ErrorCode::Forbidden,
+            (None, _) => ErrorCode::Unauthenticated,
+        };
+        Err(ServiceError::new(
+            code,
+            "This node logs in to the old Redis with a password, so only an administrator may move its keys. Nothing \
+             was changed. Use an operator's certificate or an API key with `admin = true`, or run the command on the \
+             node's own machine with a localhost endpoint and no proxy.",
+        ))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_success_is_cached_and_only_for_a_minute() {
+        let logins = AcceptedLogins::default();
+        let check = async |arguments: &[&str], reply| {
+            let login = Login::new(arguments.iter().map(|argument| argument.as_bytes()));
+            logins.check(&login, ready(reply)).await.ok()
+        };
+        assert_eq!(check(&["app", "secret"], Ok(false)).await, Some(false));
+        assert_eq!(check(&["app", "secret"], Err(Fault::Closed)).await, None);
+        assert_eq!(check(&["app", "secret"], Ok(true)).await, Some(true));
+        for other in [&["appsecret"][..], &["apps", "ecret"], &["secret"], &[]] {
+            assert_eq!(check(other, Ok(false)).await, Some(false));
+        }
+        for is_accepted in [true, false] {
+            tokio::time::advance(ACCEPTED_FOR / 2).await;
+            assert_eq!(check(&["app", "secret"], Ok(false)).await, Some(is_accepted));
+        }
+    }
+}
