@@ -57,6 +57,16 @@ def test_redisson_wakes_up(cluster, name, keep, variant, holders):
     wake_redisson(cluster, name, client, holders)
 
 
+def test_redissons_readers_wake_up_at_every_node(cluster, name, keep):
+    release = acquire(cluster, name)
+    clients = [keep(Java("redisson/threads/read", Settings([node], name))) for node in cluster.nodes]
+    for client in clients:
+        client.step("start")
+    eventually("the sleeping threads", lambda: all(client.step("asleep") == 3 for client in clients))
+    release()
+    eventually("the grants", lambda: all(client.step("holding") == 3 for client in clients))
+
+
 @pytest.mark.other_library
 def test_python_redis_lock_wakes_up(cluster, name, threads):
     assert is_woken(cluster, f"lock:{name}", python_redis_lock(cluster.nodes[1], name).acquire, threads)
@@ -75,6 +85,20 @@ def test_spring_wakes_up_after_the_last_of_two_native_readers(cluster, name, kee
     after_a_poll(cluster, threads)
     release_second()
     assert granted.result(SIGNAL_S)
+
+
+@pytest.mark.other_library
+def test_springs_spin_lock_causes_no_message_on_an_applications_channel(cluster, name, keep, threads):
+    program = keep(redis.Redis(*cluster.nodes[1], decode_responses=True))
+    listener = keep(program.pubsub())
+    listener.subscribe(f"{name}-channel")
+    assert listener.get_message(timeout=PATIENCE_S)["type"] == "subscribe"
+    release = acquire(cluster, f"{name}:job")
+    assert not keep(Java("spring/spin", Settings([cluster.nodes[1]], name))).take()
+    release()
+    after_a_poll(cluster, threads)
+    program.publish(f"{name}-channel", "published")
+    assert listener.get_message(timeout=PATIENCE_S)["data"] == "published"
 
 
 def after_a_poll(cluster, threads):

@@ -2,13 +2,13 @@
 //!
 //! Redis locks have no queue, so each node infers waiters from their commands: `pollers` retry, `sleepers` block on a
 //! release signal, and `registries` covers Spring's shared subscription. This state is not replicated. Members query
-//! each other for it.
+//! each other for it. `wakeups` decides when the node must send a release signal itself.
 
-mod native_use;
 mod pollers;
 mod registries;
 mod signals;
 mod sleepers;
+mod wakeups;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -18,12 +18,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use holdfast_api::{RedisClients as OwnerConnections, RedisPortStatus};
-use holdfast_core::{LockName, RedisWaiter, RedisWaiters, covers_owner};
+use holdfast_core::keys::Key;
+use holdfast_core::{LockName, Owner, RedisWaiter, RedisWaiters, covers_owner};
 use holdfast_replica::start::NodeReplica;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-pub(crate) use self::native_use::NativeUse;
 use self::pollers::Pollers;
 pub(crate) use self::pollers::{Blocker, RefusedAcquire};
 use self::registries::Registries;
@@ -31,6 +31,7 @@ pub(crate) use self::registries::{Registry, ReleaseMessage};
 pub(crate) use self::signals::{Listen, Signal};
 use self::sleepers::Sleepers;
 pub(crate) use self::sleepers::{Sleep, Sleeping};
+pub(crate) use self::wakeups::POLL_INTERVAL;
 use crate::metrics::RedisMetrics;
 use crate::peer_query::{Payload, PeerQuery};
 
@@ -38,9 +39,8 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The waiters of a member that does not answer are forgotten after this time.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(5);
-/// The approximate size limit for one member's list of waiters.
+/// The approximate size limit for one member's list of waiters or of owners.
 const REPORT_BYTES_MAX: usize = 512 << 10;
-const OWNERS_MAX: usize = 100;
 
 /// Lists the open connections of this node, one item for each.
 pub(crate) type ListConnections = Box<dyn Fn() -> Vec<OwnerConnections> + Send + Sync>;
@@ -82,6 +82,26 @@ impl RedisClients {
         }
     }
 
+    /// Records a failed lock attempt.
+    pub(crate) fn refused(&self, acquire: &RefusedAcquire, owner: &Owner, connection: u64) {
+        let name = acquire.key.display_name();
+        let is_retry = self.pollers.refused(&name, acquire, owner, connection);
+        if acquire.blocker == Blocker::PlainKey {
+            return;
+        }
+        self.sleepers.refused(acquire, owner, connection);
+        if self.registries.refused(acquire, owner, connection, is_retry) {
+            self.pollers.stop(&acquire.key, connection);
+        }
+    }
+
+    /// Records that the connection has acquired a lock.
+    pub(crate) fn granted(&self, key: &Key, connection: u64) {
+        self.pollers.stop(key, connection);
+        self.sleepers.granted(key, connection);
+        self.registries.granted(key, connection);
+    }
+
     /// Keeps the waiters of the other members current. Never returns.
     pub(crate) async fn follow_members(&self, replica: &NodeReplica) {
         loop {
@@ -117,7 +137,7 @@ impl RedisClients {
         by_lock(all)
     }
 
-    /// Returns the Redis port status of each responding member, and the owners with the most connections.
+    /// Returns the Redis port status of each responding member, and the owners, with the most connections first.
     pub(crate) async fn ports(&self, replica: &NodeReplica) -> (Vec<RedisPortStatus>, Vec<OwnerConnections>) {
         let mut reports = ask(replica, PORT, &()).await;
         reports.insert(self.node_id, self.own_port());
@@ -151,7 +171,11 @@ impl RedisClients {
     }
 
     fn own_port(&self) -> PortReport {
-        let owners = by_owner(self.list_connections.get()?());
+        let (mut owners, mut bytes) = (by_owner(self.list_connections.get()?()), 0);
+        owners.retain(|it| {
+            bytes += it.owner.len() + it.library.len() + 3 * size_of::<u64>();
+            bytes <= REPORT_BYTES_MAX
+        });
         Some((self.metrics.report(self.node_id), owners))
     }
 
@@ -200,7 +224,7 @@ fn by_lock(mut waiters: Vec<(LockName, RedisWaiter)>) -> RedisWaiters {
     locks
 }
 
-/// Sums up connections, and keeps the owners with the most.
+/// Sums up connections by owner, with the most connections first.
 fn by_owner(connections: Vec<OwnerConnections>) -> Vec<OwnerConnections> {
     let mut owners = BTreeMap::<String, OwnerConnections>::new();
     for part in connections {
@@ -215,7 +239,6 @@ fn by_owner(connections: Vec<OwnerConnections>) -> Vec<OwnerConnections> {
     }
     let mut owners: Vec<_> = owners.into_values().collect();
     owners.sort_by_key(|owner| std::cmp::Reverse(owner.connections));
-    owners.truncate(OWNERS_MAX);
     owners
 }
 

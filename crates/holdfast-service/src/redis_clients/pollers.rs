@@ -27,6 +27,8 @@ pub(crate) struct RefusedAcquire {
     /// A hash of the attempt's value, if the value is long enough to be a random token.
     pub(crate) token: Option<u64>,
     pub(crate) blocker: Blocker,
+    /// When the command ran, which is before the node waited to confirm its result.
+    pub(crate) at: Instant,
 }
 
 /// What prevented a client from acquiring the lock.
@@ -70,15 +72,22 @@ struct Attempt {
 }
 
 impl Pollers {
-    pub(crate) fn refused(&self, name: &LockName, acquire: &RefusedAcquire, owner: &Owner, connection: u64) {
+    /// Records a failed lock attempt. Returns whether the same token has recently failed to acquire this lock.
+    pub(super) fn refused(
+        &self,
+        name: &LockName,
+        acquire: &RefusedAcquire,
+        owner: &Owner,
+        connection: u64,
+    ) -> bool {
         let Table { locks, len } = &mut *self.0.lock();
         // A busy cache must leave room for the pollers of real locks.
         if acquire.blocker == Blocker::PlainKey && (locks.len() >= LOCKS_MAX / 4 || *len >= ATTEMPTS_MAX / 4)
         {
-            return;
+            return false;
         }
         if locks.len() >= LOCKS_MAX && !locks.contains_key(name) {
-            return;
+            return false;
         }
         let attempts = locks.entry(name.clone()).or_default();
         let token = acquire.token.map(|token| attempts.hasher().hash_one((token, owner.as_str())));
@@ -110,15 +119,16 @@ impl Pollers {
         };
         if token.is_some_and(|token| repeats(Identity::Token(token), PAUSE_MAX)) {
             attempts.remove(&Identity::Connection(connection));
-            return;
+            return true;
         }
         let pause_max = match acquire.blocker {
             Blocker::NativeLock => PAUSE_MAX,
             // A client that loses to a different holder each time does not count as waiting.
             Blocker::Take { age } => age.min(PAUSE_MAX),
-            Blocker::PlainKey => return,
+            Blocker::PlainKey => return false,
         };
         repeats(Identity::Connection(connection), pause_max);
+        false
     }
 
     /// Stops counting a connection as a poller, because it has acquired the lock or is now waiting for a release signal.
@@ -174,8 +184,12 @@ mod tests {
         let pollers = Pollers::default();
         let owner = Owner::new("a").unwrap();
         let refuse = |name: &str, blocker| {
-            let acquire =
-                RefusedAcquire { key: Key::new(0, name.as_bytes()).unwrap(), token: Some(1), blocker };
+            let acquire = RefusedAcquire {
+                key: Key::new(0, name.as_bytes()).unwrap(),
+                token: Some(1),
+                blocker,
+                at: Instant::now(),
+            };
             pollers.refused(&acquire.key.display_name(), &acquire, &owner, 1);
         };
         for number in 0..LOCKS_MAX {

@@ -2,8 +2,10 @@
 //!
 //! The subscription does not show who is waiting, but the pattern of lock attempts does. Spring tries twice in quick
 //! succession before it sleeps. A call that does not wait tries once or three times, and a call that times out tries
-//! one last time. Consecutive calls can look like one, so the count is an estimate. A signal therefore goes to
-//! every registry that found the lock held.
+//! one last time. Consecutive calls can look like one, so the count is an estimate.
+//!
+//! That describes the mode `PUB_SUB_LOCK`. In the mode `SPIN_LOCK`, Spring retries every 100 ms and never subscribes,
+//! so a subscription to its channel belongs to the application and must get no signal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -15,11 +17,15 @@ use holdfast_core::{Fence, LockName, Owner, RedisWaiter, WaitMethod};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::native_use::{NativeUse, Wanted};
+use super::wakeups::{Activity, Availability};
 use super::{Blocker, RefusedAcquire, ms_since, selected};
 
 /// Lock attempts within this interval of each other belong to one burst.
 const BURST_GAP: Duration = Duration::from_millis(50);
+/// A longer burst is a spin lock with a short pause, rather than a few calls of which the last one sleeps.
+const BURST_LEN_MAX: u64 = 8;
+/// A client whose last attempt is more recent than this may be about to try again.
+const SILENCE: Duration = Duration::from_millis(150);
 /// The maximum delay from a registry's subscription to its second lock attempt. Spring subscribes after the first attempt.
 const SUBSCRIPTION_GAP: Duration = Duration::from_secs(2);
 const REGISTRIES_MAX: usize = 1_024;
@@ -71,8 +77,8 @@ pub(crate) struct Registries(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
-    /// Each registry, with the time of its last subscription. The next lock attempt clears the time.
-    registries: Vec<(Weak<Registry>, Option<Instant>)>,
+    /// Each registry, with the time of its last subscription.
+    registries: Vec<(Weak<Registry>, Instant)>,
     /// The attempts, by lock and token. A registry instance has one token, and only one of its threads tries a lock at a time.
     attempts: BTreeMap<LockName, BTreeMap<u64, Attempt>>,
     /// An upper bound on the number of attempts. `review` resets it to the exact count.
@@ -90,21 +96,25 @@ struct Attempt {
     has_slept: bool,
     /// The fencing token of the blocking hold, once known.
     hold: Option<Fence>,
-    /// The lock has been in native use, whose end publishes nothing. The attempt then lasts until the lock is free.
-    is_native: bool,
+    /// The lock has been in native use or force-released, which publishes nothing. The attempt then lasts until the lock
+    /// is free.
+    is_owed: bool,
 }
 
 impl Attempt {
+    /// Returns `None` unless the client may be asleep. This is more lenient than the count of waiters, because a
+    /// missed signal delays the client.
     fn release_message(&self) -> Option<ReleaseMessage> {
-        Some(self.registry.upgrade()?.release_message(&self.key))
+        let registry = self.registry.upgrade()?;
+        (2..=BURST_LEN_MAX).contains(&self.acquires_in_burst).then(|| registry.release_message(&self.key))
     }
 
     fn is_asleep(&self) -> bool {
         self.acquires_in_burst == 2 || (self.has_slept && self.acquires_in_burst == 3)
     }
 
-    fn count_acquire(&mut self, connection: u64, follows_subscription: bool) {
-        if self.last_at.elapsed() > BURST_GAP {
+    fn count_acquire(&mut self, at: Instant, connection: u64, follows_subscription: bool) {
+        if at - self.last_at > BURST_GAP {
             self.has_slept = self.is_asleep();
             self.acquires_in_burst = 0;
             if !self.has_slept {
@@ -123,34 +133,37 @@ impl Registries {
         let registries = &mut self.0.lock().registries;
         for (known, subscribed_at) in registries.iter_mut() {
             if let Some(known) = known.upgrade().filter(|known| **known == new) {
-                *subscribed_at = Some(Instant::now());
+                *subscribed_at = Instant::now();
                 return known;
             }
         }
         let new = Arc::new(new);
         if registries.len() < REGISTRIES_MAX {
-            registries.push((Arc::downgrade(&new), Some(Instant::now())));
+            registries.push((Arc::downgrade(&new), Instant::now()));
         }
         new
     }
 
-    /// Records a failed lock attempt. Returns whether the client now appears to be waiting for a release signal.
-    pub(crate) fn refused(
+    /// Records a failed lock attempt. `is_retry` says whether its token has tried before, possibly without a subscription.
+    /// Returns whether the client now appears to be waiting for a release signal.
+    pub(super) fn refused(
         &self,
-        name: &LockName,
         acquire: &RefusedAcquire,
         owner: &Owner,
         connection: u64,
+        is_retry: bool,
     ) -> bool {
         let Some(token) = acquire.token else { return false };
         let mut table = self.0.lock();
-        let Some((registry, follows_subscription)) = table.registry_of(owner, &acquire.key) else {
+        let Some((registry, subscribed_at)) = table.registry_of(owner, &acquire.key) else {
             return false;
         };
-        let is_native = acquire.blocker == Blocker::NativeLock;
-        if let Some(attempt) = table.attempts.get_mut(name).and_then(|attempts| attempts.get_mut(&token)) {
-            attempt.count_acquire(connection, follows_subscription);
-            attempt.is_native |= is_native;
+        let follows_subscription = is_retry && subscribed_at.elapsed() < SUBSCRIPTION_GAP;
+        let (name, is_owed) = (acquire.key.display_name(), acquire.blocker == Blocker::NativeLock);
+        if let Some(attempt) = table.attempts.get_mut(&name).and_then(|attempts| attempts.get_mut(&token)) {
+            let follows_subscription = follows_subscription && subscribed_at > attempt.last_at;
+            attempt.count_acquire(acquire.at, connection, follows_subscription);
+            attempt.is_owed |= is_owed;
             return attempt.is_asleep();
         }
         if table.len >= ATTEMPTS_MAX {
@@ -165,14 +178,14 @@ impl Registries {
             acquires_in_burst: if follows_subscription { 2 } else { 1 },
             has_slept: false,
             hold: None,
-            is_native,
+            is_owed,
         };
-        table.attempts.entry(name.clone()).or_default().insert(token, attempt);
+        table.attempts.entry(name).or_default().insert(token, attempt);
         table.len += 1;
         follows_subscription
     }
 
-    pub(crate) fn granted(&self, key: &Key, connection: u64) {
+    pub(super) fn granted(&self, key: &Key, connection: u64) {
         let locks = &mut self.0.lock().attempts;
         if !locks.is_empty()
             && let Some(attempts) = locks.get_mut(&key.display_name())
@@ -181,49 +194,44 @@ impl Registries {
         }
     }
 
-    /// The release messages for the registries that failed to acquire these locks.
-    pub(crate) fn release_messages(&self, forced: &BTreeSet<LockName>) -> BTreeSet<ReleaseMessage> {
-        let table = self.0.lock();
-        let attempts = forced.iter().filter_map(|name| table.attempts.get(name)).flat_map(BTreeMap::values);
-        attempts.filter_map(Attempt::release_message).collect()
-    }
-
-    /// The locks whose holds [`Self::review`] needs to know. It also needs their native use, so they are added to `wanted`.
-    pub(crate) fn locks_to_review(&self, wanted: &mut Wanted) -> Vec<LockName> {
-        let attempts = &self.0.lock().attempts;
-        for attempt in attempts.values().flat_map(BTreeMap::values) {
-            wanted.entry(attempt.key.clone()).or_default();
-        }
-        attempts.keys().cloned().collect()
+    /// The locks whose holds [`Self::review`] needs to know.
+    pub(super) fn locks(&self) -> Vec<LockName> {
+        self.0.lock().attempts.keys().cloned().collect()
     }
 
     /// Forgets the attempts whose subscription or wait is over. Returns the release messages for the locks that have become
-    /// free after native use.
-    pub(crate) fn review(
+    /// free after native use or a force-release.
+    pub(super) fn review<'a>(
         &self,
+        activities: impl Iterator<Item = (&'a LockName, Activity)>,
         holds: &[(LockName, Option<Fence>)],
-        native: &NativeUse,
+        availability: impl Fn(&Key) -> Availability,
     ) -> Vec<ReleaseMessage> {
-        let mut messages = Vec::new();
+        let mut messages = BTreeSet::new();
         let Table { registries, attempts, len } = &mut *self.0.lock();
         registries.retain(|(registry, _)| registry.strong_count() > 0);
+        for (name, _) in activities.filter(|(_, activity)| *activity == Activity::Unsignalled) {
+            for attempt in attempts.get_mut(name).into_iter().flat_map(BTreeMap::values_mut) {
+                attempt.is_owed = true;
+            }
+        }
         for (name, hold) in holds {
             let Some(attempts) = attempts.get_mut(name) else { continue };
             attempts.retain(|_, attempt| {
-                attempt.is_native |= native.is_used(&attempt.key);
-                let is_blocked = match attempt.is_native {
-                    true => !native.is_free(&attempt.key),
+                let is_blocked = match attempt.is_owed {
+                    true => availability(&attempt.key) != Availability::Open,
                     false => hold.is_some_and(|hold| *attempt.hold.get_or_insert(hold) == hold),
                 };
-                if attempt.is_native && !is_blocked {
+                let is_over = !is_blocked && attempt.last_at.elapsed() >= SILENCE;
+                if is_over && attempt.is_owed {
                     messages.extend(attempt.release_message());
                 }
-                is_blocked && attempt.registry.strong_count() > 0
+                !is_over && attempt.registry.strong_count() > 0
             });
         }
         attempts.retain(|_, attempts| !attempts.is_empty());
         *len = attempts.values().map(BTreeMap::len).sum();
-        messages
+        Vec::from_iter(messages)
     }
 
     pub(super) fn waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
@@ -244,15 +252,13 @@ impl Registries {
 }
 
 impl Table {
-    /// Finds the registry that made a lock attempt, and whether the attempt directly follows its subscription.
-    fn registry_of(&mut self, owner: &Owner, key: &Key) -> Option<(Arc<Registry>, bool)> {
-        let (registry, subscribed_at) = self
-            .registries
-            .iter_mut()
-            .filter_map(|(registry, subscribed_at)| Some((registry.upgrade()?, subscribed_at)))
+    /// Finds the registry that made a lock attempt, and the time of its last subscription.
+    fn registry_of(&self, owner: &Owner, key: &Key) -> Option<(Arc<Registry>, Instant)> {
+        self.registries
+            .iter()
+            .filter_map(|(registry, subscribed_at)| Some((registry.upgrade()?, *subscribed_at)))
             .filter(|(registry, _)| registry.covers(owner, key))
-            .max_by_key(|(registry, _)| registry.name.len())?;
-        Some((registry, subscribed_at.take().is_some_and(|at| at.elapsed() < SUBSCRIPTION_GAP)))
+            .max_by_key(|(registry, _)| registry.name.len())
     }
 }
 
@@ -275,11 +281,11 @@ mod tests {
         let registries = Registries::default();
         let registry = registries.subscribed(Registry::new(&owner(), name, None));
         let blocker = Blocker::Take { age: Duration::ZERO };
-        let acquire = RefusedAcquire { key: key(), token: Some(1), blocker };
         for acquires in bursts {
             sleep(Duration::from_secs(10)).await;
             for _ in 0..*acquires {
-                registries.refused(&key().display_name(), &acquire, &owner(), 1);
+                let acquire = RefusedAcquire { key: key(), token: Some(1), blocker, at: Instant::now() };
+                registries.refused(&acquire, &owner(), 1, true);
             }
         }
         (registries, registry)
@@ -307,16 +313,30 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_first_call_of_a_registry_counts_from_its_subscription_until_it_gives_up() {
         let (registries, _registry) = after_bursts("app", &[]).await;
-        let acquire = RefusedAcquire { key: key(), token: Some(1), blocker: Blocker::NativeLock };
-        let is_asleep = [(); 2].map(|()| registries.refused(&key().display_name(), &acquire, &owner(), 1));
+        let acquire =
+            RefusedAcquire { key: key(), token: Some(1), blocker: Blocker::NativeLock, at: Instant::now() };
+        let is_asleep = [(); 2].map(|()| registries.refused(&acquire, &owner(), 1, true));
         assert_eq!(is_asleep, [true, false]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_threads_that_have_waited_for_the_subscription_count() {
+        let (registries, _registry) = after_bursts("app", &[]).await;
+        for name in ["app:a", "app:b"] {
+            let key = Key::new(0, name.as_bytes()).unwrap();
+            let acquire =
+                RefusedAcquire { key, token: Some(1), blocker: Blocker::NativeLock, at: Instant::now() };
+            assert!(registries.refused(&acquire, &owner(), 1, true), "{name}");
+        }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_waiter_counts_until_the_hold_or_its_subscription_ends() {
         let (registries, _registry) = after_bursts("app", &[2]).await;
         for (fence, waiters) in [(7, 1), (7, 1), (8, 0)] {
-            registries.review(&[(key().display_name(), Some(Fence(fence)))], &NativeUse::default());
+            sleep(SILENCE).await;
+            let holds = [(key().display_name(), Some(Fence(fence)))];
+            registries.review(std::iter::empty(), &holds, |_| Availability::HeldByRedisClient);
             assert_eq!(registries.waiters(None).len(), waiters);
         }
         let (unsubscribed, _) = after_bursts("app", &[2]).await;
@@ -325,9 +345,13 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_force_release_wakes_only_a_registry_that_was_refused_the_lock() {
-        for (name, acquires, messages) in [("app", 2, 1), ("app", 0, 0), ("ap", 2, 0)] {
+        for (name, acquires, messages) in [("app", 2, 1), ("app", 1, 0), ("app", 0, 0), ("ap", 2, 0)] {
             let (registries, _registry) = after_bursts(name, &[acquires]).await;
-            assert_eq!(registries.release_messages(&[key().display_name()].into()).len(), messages);
+            sleep(SILENCE).await;
+            let lock = key().display_name();
+            let forced = [(&lock, Activity::Unsignalled)].into_iter();
+            let sent = registries.review(forced, &[(lock.clone(), None)], |_| Availability::Open);
+            assert_eq!(sent.len(), messages);
         }
     }
 }

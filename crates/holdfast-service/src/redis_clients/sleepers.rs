@@ -1,6 +1,10 @@
 //! The clients of this node that sleep on the [signal](super::signals) of a lock.
+//!
+//! Native use or a force-release of a lock makes all its sleepers *owed* a signal, which they get once the lock is
+//! open. A poll looks only at the *watched* locks: those that have had an event or a new sleeper since the last
+//! poll, are in native use, or are open and still have owed sleepers. All other sleepers cost nothing.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,11 +13,14 @@ use holdfast_core::{LockName, Owner, RedisWaiter, WaitMethod};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::native_use::{LOOK_BACK, NativeUse, Poll, Wanted};
+use super::wakeups::{Activity, Availability};
 use super::{Blocker, RefusedAcquire, ms_since, selected};
 
 /// A sleep is only linked to a failed lock attempt if it starts within this time.
 const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
+/// A new sleeper is also owed a signal for native use this long before it arrived, because it may have been refused at
+/// another node or on an earlier connection. python-redis-lock keeps its own signal for about as long.
+pub(super) const LOOK_BACK: Duration = Duration::from_millis(1_200);
 /// How many of the latest refusals, and of the latest sleeps, are remembered.
 const RECENT_MAX: usize = 512;
 
@@ -33,13 +40,27 @@ pub(crate) struct Sleepers(Mutex<Table>);
 
 #[derive(Default)]
 struct Table {
-    locks: BTreeMap<LockName, BTreeMap<u64, Sleeper>>,
+    /// The sleepers by their ids, which grow in the order of arrival.
+    sleepers: HashMap<u64, Sleeper>,
     last_id: u64,
-    last_poll: Poll,
+    /// Each sleeper is listed under all the locks of its signal.
+    locks: BTreeMap<LockName, Lock>,
+    /// The locks that the next poll looks at.
+    watched: BTreeSet<LockName>,
+    /// When locks were last seen in native use or force-released, for [`LOOK_BACK`]. This includes locks without sleepers.
+    used_at: HashMap<LockName, Instant>,
     /// Recent failed lock attempts, newest first.
     refusals: VecDeque<Refusal>,
     /// Recently ended blocking pops, newest first. A pop that times out and is retried counts as one wait.
     ended: VecDeque<EndedSleep>,
+}
+
+struct Lock {
+    key: Key,
+    owed: BTreeSet<u64>,
+    settled: BTreeSet<u64>,
+    /// How many polls have looked at the lock since anything last happened to it.
+    quiet_polls: u32,
 }
 
 struct Refusal {
@@ -47,25 +68,19 @@ struct Refusal {
     owner: Owner,
     connection: u64,
     at: Instant,
-    /// Whether an operator has since revoked the hold.
-    is_forced: bool,
-    /// Whether native use was the cause. Cleared once a poll has learned that.
-    is_native: bool,
 }
 
 struct EndedSleep {
     key: Key,
     connection: u64,
     since: Instant,
-    signalled_in: Poll,
+    was_owed: bool,
     at: Instant,
 }
 
 struct Sleeper {
     sleep: Sleep,
     since: Instant,
-    /// Native use up to this poll needs no further signal.
-    signalled_in: Poll,
 }
 
 /// A sleeper's registration, which is removed on drop.
@@ -76,22 +91,19 @@ pub(crate) struct Sleeping {
 }
 
 impl Sleepers {
-    pub(crate) fn refused(&self, acquire: &RefusedAcquire, owner: &Owner, connection: u64) {
+    pub(super) fn refused(&self, acquire: &RefusedAcquire, owner: &Owner, connection: u64) {
         let mut table = self.0.lock();
-        let at = Instant::now();
+        let (key, at) = (acquire.key.clone(), Instant::now());
+        // Some native use has no event, such as the rest of a lock-delay.
+        if acquire.blocker == Blocker::NativeLock {
+            table.owe_signal(&key.display_name(), at);
+        }
         table.refusals.truncate(RECENT_MAX - 1);
-        table.refusals.push_front(Refusal {
-            key: acquire.key.clone(),
-            owner: owner.clone(),
-            connection,
-            at,
-            is_forced: false,
-            is_native: acquire.blocker == Blocker::NativeLock,
-        });
+        table.refusals.push_front(Refusal { key, owner: owner.clone(), connection, at });
     }
 
     /// Records that the connection acquired the lock, so its next sleep is not part of this wait.
-    pub(crate) fn granted(&self, key: &Key, connection: u64) {
+    pub(super) fn granted(&self, key: &Key, connection: u64) {
         let mut table = self.0.lock();
         table.refusals.retain(|refusal| refusal.connection != connection || refusal.key != *key);
         table.ended.retain(|ended| ended.connection != connection || ended.key != *key);
@@ -99,84 +111,86 @@ impl Sleepers {
 
     /// Registers the client as a waiter, for [`Self::wake`]. Returns `None` if `sleep.locks` is empty.
     pub(crate) fn begin(self: &Arc<Self>, mut sleep: Sleep) -> Option<Sleeping> {
-        let mut table = self.0.lock();
+        let table = &mut *self.0.lock();
         table.prune();
-        if let Some(refusal) = table.refusals.iter_mut().find(|refusal| sleep.follows(refusal)) {
+        if let Some(refusal) = table.refusals.iter().find(|refusal| sleep.follows(refusal)) {
+            sleep.locks.retain(|key| *key != refusal.key);
             sleep.locks.insert(0, refusal.key.clone());
-            if std::mem::take(&mut refusal.is_forced) {
-                (sleep.wake)();
-            }
         }
         let key = sleep.locks.first()?.clone();
         let earlier =
             table.ended.iter().find(|ended| ended.connection == sleep.connection && ended.key == key);
-        let sleeper = Sleeper {
-            sleep,
-            since: earlier.map_or_else(Instant::now, |ended| ended.since),
-            signalled_in: earlier
-                .map_or(table.last_poll.saturating_sub(LOOK_BACK), |ended| ended.signalled_in),
-        };
         table.last_id += 1;
         let id = table.last_id;
-        table.locks.entry(key.display_name()).or_default().insert(id, sleeper);
+        for key in &sleep.locks {
+            let name = key.display_name();
+            let used_at = table.used_at.get(&name);
+            let is_owed = match earlier.filter(|earlier| earlier.key == *key) {
+                Some(earlier) => earlier.was_owed || used_at.is_some_and(|at| *at > earlier.at),
+                None => used_at.is_some(),
+            };
+            let lock = table.locks.entry(name.clone()).or_insert_with(|| Lock::new(key));
+            if is_owed { &mut lock.owed } else { &mut lock.settled }.insert(id);
+            table.watched.insert(name);
+        }
+        let since = earlier.map_or_else(Instant::now, |ended| ended.since);
+        table.sleepers.insert(id, Sleeper { sleep, since });
         Some(Sleeping { sleepers: self.clone(), key, id })
     }
 
-    /// The locks whose native use [`Self::wake`] needs to know.
-    pub(crate) fn wanted(&self) -> Wanted {
-        let mut table = self.0.lock();
-        let sleepers = table.locks.values().flat_map(BTreeMap::values);
-        let mut wanted: Wanted =
-            sleepers.flat_map(|sleeper| &sleeper.sleep.locks).map(|key| (key.clone(), false)).collect();
-        if !wanted.is_empty() {
-            table.prune();
-            for refusal in &mut table.refusals {
-                if let Some(has_refused) = wanted.get_mut(&refusal.key) {
-                    *has_refused |= std::mem::take(&mut refusal.is_native);
-                }
-            }
-        }
-        wanted
+    /// Makes the next poll look at every lock, because events were missed.
+    pub(super) fn watch_all(&self) {
+        let table = &mut *self.0.lock();
+        table.watched = table.locks.keys().cloned().collect();
     }
 
-    /// Wakes the clients whose lock has become free after native use, and those that are waiting for a `forced` lock or are
-    /// about to.
-    pub(crate) fn wake(&self, forced: &BTreeSet<LockName>, native: &NativeUse) {
-        let mut table = self.0.lock();
-        table.last_poll = native.poll();
-        let is_forced = |key: &Key| !forced.is_empty() && forced.contains(&key.display_name());
-        if !forced.is_empty() {
-            table.refusals.iter_mut().for_each(|refusal| refusal.is_forced |= is_forced(&refusal.key));
-        }
-        for sleepers in table.locks.values_mut() {
-            // python-redis-lock restarts its timeout at each signal, so a pop is woken only if it is likely to get the
-            // lock: the oldest after one idle poll, and the others if the lock is still free at the next.
-            let mut pop_idle_polls = 1;
-            for Sleeper { sleep, signalled_in, .. } in sleepers.values_mut() {
-                let is_pop = sleep.method == WaitMethod::Blocked;
-                let idle_polls = if is_pop { pop_idle_polls } else { 0 };
-                let is_freed =
-                    sleep.locks.iter().any(|key| native.is_freed_after(key, *signalled_in, idle_polls));
-                if is_freed {
-                    *signalled_in = native.poll();
-                }
-                if is_freed && is_pop {
-                    pop_idle_polls = 2;
-                }
-                if is_freed || sleep.locks.iter().any(is_forced) {
-                    (sleep.wake)();
-                }
+    /// Wakes the clients whose lock is open to them after native use or a force-release.
+    pub(super) fn wake<'a>(
+        &self,
+        activities: impl Iterator<Item = (&'a LockName, Activity)>,
+        availability: impl Fn(&Key) -> Availability,
+    ) {
+        let table = &mut *self.0.lock();
+        let now = Instant::now();
+        for (name, activity) in activities {
+            match activity {
+                Activity::Redis => drop(table.note_progress(name)),
+                Activity::Unsignalled => table.owe_signal(name, now),
             }
         }
+        for name in std::mem::take(&mut table.watched) {
+            let Some(lock) = table.locks.get_mut(&name) else { continue };
+            let is_watched = match availability(&lock.key) {
+                Availability::Open => {
+                    lock.wake_owed(&table.sleepers);
+                    !lock.owed.is_empty()
+                }
+                Availability::InNativeUse => {
+                    lock.owe_all();
+                    table.used_at.insert(name.clone(), now);
+                    true
+                }
+                // The end of that hold is an event.
+                Availability::HeldByRedisClient => false,
+            };
+            lock.quiet_polls = lock.quiet_polls.saturating_add(1);
+            if is_watched {
+                table.watched.insert(name);
+            }
+        }
+        table.used_at.retain(|_, at| now - *at < LOOK_BACK);
+        table.used_at.shrink_to(2 * table.used_at.len());
     }
 
     pub(super) fn waiters(&self, only: Option<&LockName>) -> Vec<(LockName, RedisWaiter)> {
+        let table = self.0.lock();
         let mut waiters = Vec::new();
-        for (name, sleepers) in selected(&self.0.lock().locks, only) {
-            for Sleeper { sleep: Sleep { owner, method, .. }, since, .. } in sleepers.values() {
-                let waiter =
-                    RedisWaiter { owner: owner.clone(), method: *method, waiting_ms: ms_since(*since) };
-                waiters.push((name.clone(), waiter));
+        for (name, lock) in selected(&table.locks, only) {
+            for Sleeper { sleep, since } in lock.owed.union(&lock.settled).map(|id| &table.sleepers[id]) {
+                if sleep.locks[0] == lock.key {
+                    let (owner, method) = (sleep.owner.clone(), sleep.method);
+                    waiters.push((name.clone(), RedisWaiter { owner, method, waiting_ms: ms_since(*since) }));
+                }
             }
         }
         waiters
@@ -184,10 +198,57 @@ impl Sleepers {
 }
 
 impl Table {
+    /// Records that something has happened to a lock. Returns the lock if it has sleepers.
+    fn note_progress(&mut self, name: &LockName) -> Option<&mut Lock> {
+        let lock = self.locks.get_mut(name)?;
+        lock.quiet_polls = 0;
+        self.watched.insert(name.clone());
+        Some(lock)
+    }
+
+    fn owe_signal(&mut self, name: &LockName, at: Instant) {
+        self.used_at.insert(name.clone(), at);
+        if let Some(lock) = self.note_progress(name) {
+            lock.owe_all();
+        }
+    }
+
     fn prune(&mut self) {
         let is_recent = |at: Instant| at.elapsed() < FOLLOWS_WITHIN;
         self.refusals.truncate(self.refusals.partition_point(|refusal| is_recent(refusal.at)));
         self.ended.truncate(self.ended.partition_point(|ended| is_recent(ended.at)));
+    }
+}
+
+impl Lock {
+    /// The lock counts as quiet since the last poll, until the next poll reads an event of it.
+    fn new(key: &Key) -> Self {
+        Self { key: key.clone(), owed: BTreeSet::new(), settled: BTreeSet::new(), quiet_polls: 1 }
+    }
+
+    fn owe_all(&mut self) {
+        self.owed.extend(std::mem::take(&mut self.settled));
+        self.quiet_polls = 0;
+    }
+
+    /// python-redis-lock restarts its timeout at each signal, so a pop is woken only if it is likely to get the lock:
+    /// the oldest after one quiet poll, and the others if nothing has happened by the next.
+    fn wake_owed(&mut self, sleepers: &HashMap<u64, Sleeper>) {
+        let mut pops_left = match self.quiet_polls {
+            0 => 0,
+            1 => 1,
+            _ => usize::MAX,
+        };
+        self.owed.retain(|id| {
+            let sleep = &sleepers[id].sleep;
+            if sleep.method == WaitMethod::Blocked {
+                let Some(left) = pops_left.checked_sub(1) else { return true };
+                pops_left = left;
+            }
+            (sleep.wake)();
+            self.settled.insert(*id);
+            false
+        });
     }
 }
 
@@ -205,23 +266,20 @@ impl Sleep {
 impl Drop for Sleeping {
     fn drop(&mut self) {
         let mut table = self.sleepers.0.lock();
-        let name = self.key.display_name();
-        let Some(sleepers) = table.locks.get_mut(&name) else { return };
-        let sleeper = sleepers.remove(&self.id);
-        if sleepers.is_empty() {
-            table.locks.remove(&name);
+        let Some(Sleeper { sleep, since }) = table.sleepers.remove(&self.id) else { return };
+        let mut was_owed = false;
+        for name in sleep.locks.iter().map(Key::display_name) {
+            let Some(lock) = table.locks.get_mut(&name) else { continue };
+            was_owed |= lock.owed.remove(&self.id);
+            lock.settled.remove(&self.id);
+            if lock.owed.is_empty() && lock.settled.is_empty() {
+                table.locks.remove(&name);
+            }
         }
-        if let Some(Sleeper { sleep, since, signalled_in }) = sleeper
-            && sleep.method == WaitMethod::Blocked
-        {
+        if sleep.method == WaitMethod::Blocked {
+            let (key, connection) = (self.key.clone(), sleep.connection);
             table.ended.truncate(RECENT_MAX - 1);
-            table.ended.push_front(EndedSleep {
-                key: self.key.clone(),
-                connection: sleep.connection,
-                since,
-                signalled_in,
-                at: Instant::now(),
-            });
+            table.ended.push_front(EndedSleep { key, connection, since, was_owed, at: Instant::now() });
         }
     }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use holdfast_api::ErrorCode;
 use holdfast_core::keys::{Checkpoint, Draft, Found, Key, Value};
 use holdfast_redis::Reply;
+use tokio::time::Instant;
 
 use super::command::PreparedCommand;
 use crate::redis::connection::caller::RedisCaller;
@@ -67,7 +68,7 @@ impl AcquireCounts {
             (Found::Absent | Found::Value(_), _) => return,
         };
         let token = token.map(|token| BuildHasherDefault::<DefaultHasher>::new().hash_one(token));
-        self.refused.push(RefusedAcquire { key, token, blocker });
+        self.refused.push(RefusedAcquire { key, token, blocker, at: Instant::now() });
     }
 }
 
@@ -98,23 +99,15 @@ impl RedisService {
         let RedisCaller { owner, connection, .. } = caller;
         let clients = &self.service.redis_clients;
         for acquire in &acquires.refused {
-            let name = acquire.key.display_name();
-            clients.pollers.refused(&name, acquire, owner, *connection);
-            if acquire.blocker == Blocker::PlainKey {
-                continue;
-            }
-            count(&acquire.key, Some(ErrorCode::Held));
-            self.service.count_refusal(&name, owner);
-            clients.sleepers.refused(acquire, owner, *connection);
-            if clients.registries.refused(&name, acquire, owner, *connection) {
-                clients.pollers.stop(&acquire.key, *connection);
+            clients.refused(acquire, owner, *connection);
+            if acquire.blocker != Blocker::PlainKey {
+                count(&acquire.key, Some(ErrorCode::Held));
+                self.service.count_refusal(&acquire.key.display_name(), owner);
             }
         }
         for key in &acquires.granted {
             count(key, None);
-            clients.pollers.stop(key, *connection);
-            clients.sleepers.granted(key, *connection);
-            clients.registries.granted(key, *connection);
+            clients.granted(key, *connection);
         }
         if let Some((key, connection)) = acquires.repeated
             && !self.service.replica.is_local_connection(connection)

@@ -1,23 +1,18 @@
 //! Tracks clients that wait for a lock, and wakes them when their library's release script does not: after a
 //! force-release, and when a native lock becomes free.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
-use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_api::RedisClients;
 use holdfast_core::keys::Key;
-use holdfast_core::{Cause, EventKind, LockName, LockTable, WaitMethod};
+use holdfast_core::{LockTable, WaitMethod};
 use holdfast_replica::requests::Consistency;
 
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::pubsub::channels::{Subscriber, Topic};
 use crate::redis::state::RedisService;
-use crate::redis_clients::{Listen, NativeUse, Registry, Signal, Sleep, Sleeping};
-
-/// The table and its events are polled, so that this adds no work to granting a lock.
-const INTERVAL: Duration = Duration::from_millis(200);
+use crate::redis_clients::{Listen, POLL_INTERVAL, Registry, Signal, Sleep, Sleeping};
 
 impl RedisService {
     /// Registers the callback that lists this node's open connections. Only the first call has an effect.
@@ -75,31 +70,12 @@ impl RedisService {
 
     pub(crate) async fn follow_holds(&self) -> Infallible {
         let clients = &self.service.redis_clients;
-        let (mut seen, mut native) = (None, NativeUse::default());
+        let mut seen = 0;
         loop {
-            tokio::time::sleep(INTERVAL).await;
-            clients.pollers.prune();
-            let mut wanted = clients.sleepers.wanted();
-            let locks = clients.registries.locks_to_review(&mut wanted);
-            let look = |table: &LockTable, now| {
-                // A copy, so that looking up many locks does not delay the state machine.
-                let keys = (!wanted.is_empty()).then(|| table.draft(now, self.options.key_bytes_max));
-                let with_hold = |name: &LockName| (name.clone(), table.highest_of_holders(name));
-                (table.event_history(), keys, locks.iter().map(with_hold).collect::<Vec<_>>())
-            };
-            let Ok((events, keys, holds)) = self.service.replica.read(Consistency::Stale, look).await else {
-                continue;
-            };
-            let forced: BTreeSet<_> = events
-                .rest_after(seen.replace(events.seq()).unwrap_or(0))
-                .filter(|event| matches!(event.what, EventKind::Ended { cause: Cause::Forced, .. }))
-                .map(|event| event.lock.clone())
-                .collect();
-            native.update(wanted, keys.as_ref(), &events);
-            clients.sleepers.wake(&forced, &native);
-            let mut messages = clients.registries.release_messages(&forced);
-            messages.extend(clients.registries.review(&holds, &native));
-            for message in messages {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            let copy = |table: &LockTable, now| clients.copy_table(table, now);
+            let Ok(table) = self.service.replica.read(Consistency::Stale, copy).await else { continue };
+            for message in clients.poll(&table, &mut seen) {
                 if self.scripts.spring_keys.covers(&message.payload) {
                     self.channels.deliver_release(message);
                 }
