@@ -27,7 +27,6 @@ pub(crate) async fn run<R: Runtime>(reports: Arc<Reports<R>>) {
     let leadership = &reports.consensus.leadership;
     let mut sender = leadership.last_sender.watch();
     loop {
-        leadership.faults.set_unreachable(None);
         match sender.take() {
             Some(leader) => drop(R::select2(sender.changed(), monitor(&reports, leader)).await),
             None => sender.changed().await,
@@ -39,7 +38,10 @@ pub(crate) async fn run<R: Runtime>(reports: Arc<Reports<R>>) {
 async fn monitor<R: Runtime>(reports: &Reports<R>, leader: LeaderTerm) {
     let leadership = &reports.consensus.leadership;
     let counters = reports.peer_stats.peer(leader.node);
-    let mut silent_intervals = 0_u32;
+    // After a tied vote, the leader that the followers could not reach may win again. Its new term repairs no link.
+    let was_unreachable = leadership.faults.is_unreachable(leader.node);
+    leadership.faults.set_unreachable(was_unreachable.then_some(leader.node));
+    let mut silent_intervals = if was_unreachable { SILENT_INTERVALS_MAX } else { 0 };
     loop {
         let is_unreachable = silent_intervals >= SILENT_INTERVALS_MAX;
         let interval = R::sleep(if is_unreachable { RETRY_INTERVAL } else { RAFT_STATE_TIMEOUT });

@@ -74,6 +74,24 @@ fn a_follower_that_cannot_reach_the_leader_says_so_and_recovers_without_requests
     assert_eq!(cluster.end(Vec::new()).violations, []);
 }
 
+/// The same happens when the followers' votes for a successor are tied, and the old leader wins the next election.
+#[test]
+fn a_leader_that_is_elected_again_is_still_known_to_be_unreachable() {
+    let mut cluster = start(3, 0);
+    let (leader, term) = cluster.leader_and_term().unwrap();
+    let follower = inject(&mut cluster, Some(3), &[(2, 1, BlocksPort)]) % 3 + 1;
+    cluster.world.run_ms(REPLACEMENT_MS);
+    cluster.world.crash(leader, false);
+    cluster.world.start(leader);
+    cluster.world.run_ms(2_500);
+    assert!(cluster.leader_and_term().is_some_and(|now| now.0 == leader && now.1 > term));
+    assert!(!cluster.observe(100).always_ready.contains(&follower));
+    cluster.world.network.with(|links| links.no_new_connections.clear());
+    cluster.world.run_ms(600);
+    assert!(cluster.observe(WINDOW_MS).always_ready.contains(&follower));
+    assert_eq!(cluster.end(Vec::new()).violations, []);
+}
+
 /// An overloaded cluster can show the same connection failures.
 #[test]
 fn the_leader_stays_ready_when_no_follower_can_connect_to_any_node() {
