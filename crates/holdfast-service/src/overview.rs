@@ -60,7 +60,7 @@ impl Overview {
             let status = replica.cluster().await;
             self.nodes.send_replace(status.members.iter().filter_map(node_report).collect());
             let sample = Sample {
-                cluster: cluster_status(status, &self.cluster.borrow()),
+                cluster: cluster_status(status),
                 access_revision: replica.access().revision,
                 certificates: expiries.iter().map(|expiry| (expiry.file.to_owned(), expiry.at)).collect(),
             };

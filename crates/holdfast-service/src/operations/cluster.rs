@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream};
-use holdfast_api::{Cluster, Joined, MemberRemoved, MemberUrl, Transferred};
+use holdfast_api::{Cluster, Joined, MemberRemoved, Transferred};
 use holdfast_core::StorageId;
 use holdfast_replica::backup::Backup;
 use holdfast_replica::leader::{ForceMode, Joiner};
@@ -31,10 +31,7 @@ impl Service {
     /// Shows the members and the health of the cluster, as this node sees them.
     pub async fn get_cluster(&self, context: &RequestContext) -> ServiceResult<Cluster> {
         self.run(context, Operation::GetCluster, Scope::Any, || async move {
-            let status = self.replica.cluster().await;
-            let urls = status.last_known_urls.clone().into_iter();
-            let last_known_urls = urls.map(|(id, client_url)| MemberUrl { id, client_url }).collect();
-            Ok(Cluster { last_known_urls, ..cluster_status(status, &self.overview.cluster.borrow()) })
+            Ok(cluster_status(self.replica.cluster().await))
         })
         .await
     }

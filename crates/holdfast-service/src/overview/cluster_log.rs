@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Instant, SystemTime};
 
-use holdfast_api::{Cluster, ClusterEvent, Member, MemberUrl};
+use holdfast_api::{Cluster, ClusterEvent, Member};
 
 const EVENTS_MAX: usize = 200;
 
@@ -32,15 +32,6 @@ pub(crate) struct ClusterLog {
 impl ClusterLog {
     pub(crate) fn latest(&self) -> Option<&Sample> {
         self.latest.as_ref()
-    }
-
-    /// The last known client URL of each member, also of those that are down.
-    pub(crate) fn client_urls(&self) -> impl Iterator<Item = &str> {
-        self.responded.values().filter_map(|member| member.client_url.as_deref())
-    }
-
-    pub(super) fn last_known_url(&self, id: u64) -> Option<MemberUrl> {
-        Some(MemberUrl { id, client_url: self.responded.get(&id)?.client_url.clone()? })
     }
 
     pub(crate) fn knows_all_urls(&self) -> bool {
@@ -209,19 +200,17 @@ mod tests {
     }
 
     #[test]
-    fn url_and_version_of_a_member_are_remembered_while_it_is_down_and_until_it_is_removed() {
+    fn the_version_of_a_member_is_remembered_while_it_is_down() {
         let log = &mut started();
         assert_eq!(
             after(log, |it| it.cluster.members[1] = member(2, None)),
             "member: node 2 is not responding"
         );
-        assert!(log.client_urls().eq(["http://n1", "http://n2"]));
         assert_eq!(
             after(log, |it| it.cluster.members[1] = member(2, Some("1.1"))),
             "member: node 2 is responding; version: node 2 now runs 1.1, for cluster versions up to 2"
         );
         assert_eq!(after(log, |it| it.cluster.members.truncate(1)), "member: node 2 was removed");
-        assert!(log.client_urls().eq(["http://n1"]));
     }
 
     #[test]

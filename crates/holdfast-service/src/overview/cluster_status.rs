@@ -1,16 +1,14 @@
 //! Converts the replica's view of the cluster into the response of `holdfast_api`.
 
 use holdfast_api::{
-    Cluster, ClusterHealth, Member, NodeReport, PlainCaller, ReadyWarning, Upgrade, VersionRange,
+    Cluster, ClusterHealth, Member, MemberUrl, NodeReport, PlainCaller, ReadyWarning, Upgrade, VersionRange,
 };
 use holdfast_core::upstream::Phase;
 use holdfast_replica::requests::{CheckKind, ClusterStatus, HealthStatus, Role};
 
-use super::cluster_log::ClusterLog;
-
-pub(crate) fn cluster_status(status: ClusterStatus, log: &ClusterLog) -> Cluster {
-    let silent = status.members.iter().filter(|member| member.role.is_none());
-    let last_known_urls = silent.filter_map(|member| log.last_known_url(member.id)).collect();
+pub(crate) fn cluster_status(status: ClusterStatus) -> Cluster {
+    let last_known_urls =
+        status.last_known_urls.into_iter().map(|(id, client_url)| MemberUrl { id, client_url }).collect();
     let plain_callers = status.members.iter().flat_map(plain_callers).collect();
     let leader_priorities = status.members.iter().filter_map(leader_priority).collect();
     let members = status
