@@ -70,8 +70,8 @@ pub struct LockTotals {
     pub never_expiring: u64,
     /// Waiters, in the queues and at the Redis ports.
     pub waiting: u64,
-    /// The waiters on standby: candidates of an election whose leader renews, and `once` waiters behind a `once` holder that is
-    /// neither overdue nor past its period.
+    /// The waiters on standby: candidates of an election, `once` waiters behind a `once` holder that is within its period, and
+    /// `once` waiters whose wait only covers the holder's lease. No waiter is on standby while a holder is overdue.
     pub standby: u64,
     /// Attempts in the last hour that found the lock busy and either did not wait or gave up.
     pub refused: u64,
@@ -89,10 +89,14 @@ pub struct HostSummary {
     pub overdue: u64,
     /// When the last of those expires.
     pub expires_in_ms: Option<u64>,
+    /// The first lock with one of those holds, by name.
+    pub first_overdue_lock: Option<String>,
     /// The locks whose last loss in the last hour was a hold of this host.
     pub lost: u64,
     /// The time since the latest of those losses.
     pub lost_ms_ago: Option<u64>,
+    /// The first of those locks, by name.
+    pub first_lost_lock: Option<String>,
     /// The first of all these locks, by name.
     pub first_lock: String,
 }
@@ -117,7 +121,7 @@ pub struct LockSummary {
     pub holders: u64,
     /// The oldest hold. With an `owner` filter, that owner's oldest hold.
     pub hold: Option<HoldSummary>,
-    /// Whether it looks like an election.
+    /// Whether it is known to be an election.
     pub election: bool,
     /// Whether it was taken at the Redis port.
     #[serde(default)]
@@ -139,9 +143,8 @@ pub struct LockSummary {
     pub permits_out: Option<u64>,
     /// The remaining delay after a lost hold, during which the lock is not granted.
     pub delay_ms: Option<u64>,
-    /// Whether a client is waiting, was refused in the last 5 minutes, or was refused during the current hold. False for an
-    /// election whose leader renews.
-    /// Waiters on standby do not count.
+    /// Whether a client is waiting, was refused in the last 5 minutes, or was refused during the current hold. Waiters on
+    /// standby do not count, and neither do the refusals of an election whose leader renews.
     pub contended: bool,
     /// The number of waiters, including Redis clients.
     pub waiting: u64,

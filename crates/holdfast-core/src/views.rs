@@ -16,5 +16,6 @@ pub(crate) mod redis_waiters;
 pub(crate) mod runs;
 pub(crate) mod scan;
 pub(crate) mod sessions;
+pub(crate) mod standby;
 pub(crate) mod timeline;
 pub(crate) mod token_search;

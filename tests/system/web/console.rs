@@ -50,10 +50,29 @@ async fn hold_many(client: &Client, prefix: &str, count: usize) {
 
 /// Returns once the attempt is in the queue.
 async fn queue(client: &Client, attempt: Attempt) -> JoinHandle<Reply> {
-    let (lock, owner) = (attempt.lock.clone(), attempt.body()["owner"].take());
-    let waiter = client.clone();
-    let waiting = tokio::spawn(async move { waiter.acquire(&attempt.wait_ms(LONG_MS)).await });
-    let is_queued = async || client.lock(&lock).await.ok()?.queue().into_iter().find(|it| owner == *it);
-    eventually(PATIENCE, "the attempt waits", is_queued).await;
+    let (lock, waiter) = (attempt.lock.clone(), client.clone());
+    join_queue(client, &lock, async move { waiter.acquire(&attempt.wait_ms(LONG_MS)).await }).await
+}
+
+/// Returns once the candidate is in the queue.
+async fn stand_by(client: &Client, election: &str, owner: &str) -> JoinHandle<Reply> {
+    let (path, waiter) = (format!("/v1/elections/{election}/campaign"), client.clone());
+    let body = json!({"owner": owner, "wait_ms": LONG_MS});
+    join_queue(
+        client,
+        election,
+        async move { waiter.post(&path, &body, Duration::from_millis(LONG_MS)).await },
+    )
+    .await
+}
+
+async fn join_queue(
+    client: &Client,
+    lock: &str,
+    request: impl Future<Output = Reply> + Send + 'static,
+) -> JoinHandle<Reply> {
+    let queue_len = async || client.lock(lock).await.unwrap().ok().queue().len();
+    let (before, waiting) = (queue_len().await, tokio::spawn(request));
+    eventually(PATIENCE, "the attempt waits", async || (queue_len().await > before).then_some(())).await;
     waiting
 }

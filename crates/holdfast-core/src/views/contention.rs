@@ -1,13 +1,13 @@
 //! Contention statistics for a lock, and the sort orders based on them.
 
 use crate::activity::by_lock::Tally;
-use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
 use crate::views::filter::Filter;
 use crate::views::keys::PlainKey;
 use crate::views::scan::{Entry, Holder, LockScan, Wait};
+use crate::views::standby::is_election;
 
 /// A refusal makes a lock contended for this long, and beyond that while the hold that caused it lasts.
 pub(super) const RECENT_REFUSAL_MS: u64 = 5 * 60_000;
@@ -39,17 +39,19 @@ pub enum Order {
 /// Contention for the lock. Counters cover the last hour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ContentionStats {
-    /// Whether a client is waiting or was refused recently. Waiters on standby do not count: the candidates of an
-    /// election whose leader renews, and [`Self::once_standby`].
+    /// Whether a client is waiting or was refused recently. Waiters on standby do not count.
     pub is_contended: bool,
     /// Present waiters, in the queue and at the Redis ports.
     pub waiters: u64,
     /// The longest current wait, in milliseconds.
     pub longest_wait_ms: u64,
+    /// The waiters that are only there in case a holder fails, while no holder is overdue: the candidates of an election,
+    /// `once` waiters whose wait only covers the holder's lease, and [`Self::once_standby`].
+    pub standby: u64,
     /// The `once` waiters that are on standby, because every holder is a `once` run that is neither overdue nor past
     /// its period.
     pub once_standby: u64,
-    /// The longest wait among the other waiters.
+    /// The longest wait among the waiters that are not on standby.
     pub longest_blocked_ms: u64,
     /// Whether a `once` holder has held the lock for longer than its period.
     pub is_past_period: bool,
@@ -76,7 +78,7 @@ pub struct LockRow {
     pub holders: u64,
     /// The oldest hold that matches the owner filter, if any.
     pub hold: Option<HoldRow>,
-    /// Whether it looks like an election.
+    /// Whether it is known to be an election.
     pub is_election: bool,
     /// Whether the lock was acquired through the Redis port.
     pub is_redis_lock: bool,
@@ -120,34 +122,36 @@ impl LockScan {
             ..ContentionStats::default()
         };
         let holds = entry.lock.map(|lock| &lock.holders[..]).unwrap_or_default();
-        let is_past_period = |hold: &Hold| Some(now.since(hold.granted_at) > hold.options()?.period_ms()?);
-        stats.is_past_period = holds.iter().any(|hold| is_past_period(hold) == Some(true));
-        let is_healthy_run = stats.overdue == 0
-            && !holds.is_empty()
-            && holds.iter().all(|hold| is_past_period(hold) == Some(false));
-        for Wait { waiting_ms, is_once, .. } in self.waits(entry) {
+        stats.is_past_period = holds.iter().any(|hold| self.is_past_period(hold) == Some(true));
+        let is_wanted = recent.refusals.is_some() || self.waits(entry).next().is_some();
+        let healthy = is_wanted.then(|| self.healthy_holders(entry)).flatten();
+        for Wait { waiting_ms, queued, .. } in self.waits(entry) {
             stats.waiters += 1;
             stats.longest_wait_ms = stats.longest_wait_ms.max(waiting_ms);
             stats.waited_ms = stats.waited_ms.saturating_add(waiting_ms);
-            if is_once && is_healthy_run {
-                stats.once_standby += 1;
-            } else {
-                stats.longest_blocked_ms = stats.longest_blocked_ms.max(waiting_ms);
+            match healthy.as_ref().zip(queued) {
+                Some((holders, waiter)) if holders.has_standby(waiter) => {
+                    stats.standby += 1;
+                    stats.once_standby += u64::from(holders.has_once_standby(waiter));
+                }
+                _ => stats.longest_blocked_ms = stats.longest_blocked_ms.max(waiting_ms),
             }
         }
-        stats.is_contended = stats.blocked() > 0;
+        let mut refusing_ms = 0;
         if let Some(refusals @ Tally { last_at, note, .. }) = recent.refusals {
             stats.refused = refusals.total(now);
             if entry.holders().next().is_some_and(|oldest| Some(oldest.fence) == note.blocker) {
                 stats.refused_during_hold = note.streak.0;
             }
-            stats.is_contended |= stats.refused_during_hold > 0 || now.since(*last_at) < RECENT_REFUSAL_MS;
+            // Refusals do not record whether they were campaigns, so all those of a healthy election are taken as such.
+            if healthy.is_none() || !entry.lock.is_some_and(is_election) {
+                stats.is_contended = stats.refused_during_hold > 0 || now.since(*last_at) < RECENT_REFUSAL_MS;
+                refusing_ms = self.refusing_ms(entry, &stats, healthy.map_or(0, |holders| holders.skip_ms()));
+            }
         }
-        if stats.is_contended && entry.lock.is_some_and(is_election) {
-            stats.is_contended = stats.overdue > 0;
-        }
+        stats.is_contended |= stats.blocked() > 0;
         if stats.is_contended {
-            stats.no_progress_ms = self.no_progress_ms(entry, &stats);
+            stats.no_progress_ms = self.no_progress_ms(entry, stats.longest_blocked_ms.max(refusing_ms));
         }
         stats
     }
@@ -217,13 +221,4 @@ impl LockScan {
             last_refusal: refusals.map(|last| (last.note.owner.clone(), now.since(last.last_at))),
         }
     }
-}
-
-/// Guesses whether a lock is an election. Only a campaign can set a value that is not a JSON object, or
-/// proclaim a new one.
-fn is_election(lock: &Lock) -> bool {
-    lock.holders.first().is_some_and(|leader| {
-        let [requested, current] = leader.known_metadata();
-        requested != current || !current.as_json().starts_with('{')
-    })
 }

@@ -83,7 +83,7 @@ pub struct Totals {
     pub contended: u64,
     /// Present waiters.
     pub waiting: u64,
-    /// The waiters on standby: candidates of an election whose leader renews, and [`ContentionStats::once_standby`].
+    /// See [`ContentionStats::standby`].
     pub standby: u64,
     /// Refusals in the last hour.
     pub refused: u64,
@@ -107,7 +107,7 @@ impl Totals {
         self.waited_for += u64::from(stats.waiters > 0);
         self.contended += u64::from(stats.is_contended);
         self.waiting += stats.waiters;
-        self.standby += if stats.is_contended { stats.once_standby } else { stats.waiters };
+        self.standby += stats.standby;
         self.refused = self.refused.saturating_add(stats.refused);
         self.lost = self.lost.saturating_add(stats.lost);
     }

@@ -22,6 +22,7 @@ use crate::transactions::key::Key;
 use crate::values::ids::{Fence, SessionId};
 use crate::values::owner::Owner;
 use crate::values::text::LockName;
+use crate::values::version::ClusterVersion;
 use crate::views::filter::{Filter, NameRange};
 use crate::views::keys::PlainKey;
 use crate::views::redis_waiters::{RedisWaiter, RedisWaiters};
@@ -37,6 +38,7 @@ pub struct LockScan {
     pub(super) keys: Entries,
     redis_waiters: RedisWaiters,
     nodes: Nodes,
+    pub(super) version: ClusterVersion,
     pub(super) sessions: OrdMap<SessionId, Session>,
     pub(super) activity: Activity,
     pub(super) events: EventHistory,
@@ -79,7 +81,8 @@ pub(super) struct Holder<'a> {
 pub(super) struct Wait<'a> {
     pub(super) owner: &'a Owner,
     pub(super) waiting_ms: u64,
-    pub(super) is_once: bool,
+    /// The waiter in the queue, or `None` for a client of a Redis port.
+    pub(super) queued: Option<&'a Waiter>,
 }
 
 /// When a holder is expected to renew.
@@ -88,22 +91,14 @@ pub(super) enum Renewal {
     Never,
     /// Holdfast's clients renew after a third of the TTL.
     AfterOneThird,
-    /// Like `AfterOneThird`, but a maximum hold can shorten the lease, so little time left does not imply a
-    /// missed renewal.
-    UntilMaxHold,
     /// Redis libraries that renew do so within two thirds of the TTL.
     AfterTwoThirds,
 }
 
 impl Renewal {
+    /// A renewal does not change a lease that already ends at the maximum hold, so a missed one cannot be seen.
     fn of_hold(hold: &Hold) -> Self {
-        match hold.options() {
-            _ if hold.is_releasing() => Self::Never,
-            // Waiters for a `once` run stay on standby until it is overdue, so a maximum hold must not hide a missed renewal.
-            Some(options) if options.period_ms().is_some() && !hold.is_lease_capped() => Self::AfterOneThird,
-            Some(options) if options.max_hold_ms().is_some() => Self::UntilMaxHold,
-            _ => Self::AfterOneThird,
-        }
+        if hold.is_releasing() || hold.is_lease_capped() { Self::Never } else { Self::AfterOneThird }
     }
 
     /// Most Redis clients never renew, so renewals are only expected from a client that has already renewed.
@@ -120,7 +115,7 @@ impl Renewal {
     /// The renewal is overdue once less than this is left of the lease.
     pub(super) fn overdue_below_ms(self, ttl: Ttl) -> u64 {
         match self {
-            Self::Never | Self::UntilMaxHold => 0,
+            Self::Never => 0,
             Self::AfterOneThird => ttl.ms() / 2,
             Self::AfterTwoThirds => ttl.ms() / 4,
         }
@@ -139,7 +134,7 @@ pub enum RenewalState {
     NotDue,
     /// Its holder has missed a renewal.
     Overdue,
-    /// No renewal is expected, which is the case for most Redis clients.
+    /// No renewal is expected, as for most Redis clients and for a lease that ends at the maximum hold.
     Unknown,
 }
 
@@ -188,6 +183,7 @@ impl LockTable {
             keys: self.keys.entries.clone(),
             redis_waiters: RedisWaiters::new(),
             nodes: self.cluster.nodes.clone(),
+            version: self.cluster.version,
             sessions: self.sessions.live().clone(),
             activity: self.activity.clone(),
             events: self.history.clone(),
@@ -317,11 +313,9 @@ impl LockScan {
         let Some(span) = self.span(holder) else { return RenewalState::Unknown };
         let left_ms = span.left_ms(self.now);
         let ago_ms = span.ttl.ms().saturating_sub(left_ms);
-        let is_late = |renewal: Renewal| left_ms < renewal.overdue_below_ms(span.ttl);
         match holder.renewal {
             Renewal::Never => RenewalState::Unknown,
-            Renewal::UntilMaxHold if is_late(Renewal::AfterOneThird) => RenewalState::Unknown,
-            renewal if is_late(renewal) => RenewalState::Overdue,
+            renewal if left_ms < renewal.overdue_below_ms(span.ttl) => RenewalState::Overdue,
             _ if ago_ms < self.now.since(holder.granted_at) => RenewalState::Renewed { ago_ms },
             _ => RenewalState::NotDue,
         }
@@ -400,12 +394,12 @@ impl LockScan {
         let queued = self.waiters(entry).map(|waiter| Wait {
             owner: &waiter.owner,
             waiting_ms: self.now.since(waiter.waiting.since),
-            is_once: waiter.options.as_ref().is_some_and(|options| options.period_ms().is_some()),
+            queued: Some(waiter),
         });
         queued.chain(entry.recent.redis_waiters.iter().map(|waiter| Wait {
             owner: &waiter.owner,
             waiting_ms: waiter.waiting_ms,
-            is_once: false,
+            queued: None,
         }))
     }
 

@@ -6,7 +6,7 @@ use holdfast_core::{
     ReportPage, ReportQuery, SnapshotReader, covers_owner, host_of,
 };
 
-use crate::action::{ALICE, BOB, CAROL, acquire, release, renew};
+use crate::action::{ALICE, BOB, CAROL, acquire, campaign, release, renew};
 use crate::many_action::acquire_many;
 use crate::scenario::Scenario;
 
@@ -150,6 +150,98 @@ fn a_waiter_on_standby_does_not_make_refusals_count_sooner() {
     for (at, stuck) in [(0, 0), (20_000, 0), (MINUTE_MS, 1)] {
         scenario.refuses(at, acquire(CAROL, "job"));
         assert_eq!(alarms(&scenario, at), [stuck, 1, at, 0]);
+    }
+}
+
+#[test]
+fn a_campaign_is_on_standby_whatever_the_value_and_an_ordinary_waiter_is_not() {
+    for value in [r#"{"url":"http://a"}"#, "null"] {
+        let mut scenario = Scenario::at_version(ClusterVersion::CAMPAIGNS);
+        scenario.grants(0, campaign(ALICE, "e").metadata(value).ttl_ms(60_000));
+        scenario.queues(0, campaign(BOB, "e").metadata(value).wait_ms(60_000));
+        assert!(lock_report(&scenario, "").locks[0].is_election);
+        assert_eq!(alarms(&scenario, 30_000), [0, 1, 0, 0]);
+        assert_eq!(alarms(&scenario, 31_000), [1, 0, 31_000, 31_000], "the leader is overdue");
+        scenario.queues(10_000, acquire(CAROL, "e").wait_ms(60_000));
+        assert_eq!(alarms(&scenario, 20_000), [1, 1, 10_000, 10_000]);
+    }
+}
+
+#[test]
+fn campaigns_that_give_up_do_not_make_a_healthy_election_stuck() {
+    let mut scenario = Scenario::at_version(ClusterVersion::CAMPAIGNS);
+    scenario.grants(0, campaign(ALICE, "e").metadata("null").ttl_ms(DAY_MS));
+    for at in [0, MINUTE_MS] {
+        scenario.refuses(at, campaign(BOB, "e"));
+    }
+    assert_eq!(alarms(&scenario, MINUTE_MS), [0; 4]);
+}
+
+#[test]
+fn a_wait_for_a_crashed_holder_and_its_timeout_do_not_make_a_renewing_holder_stuck() {
+    let holder = |ttl_ms| acquire(ALICE, "job").ttl_ms(ttl_ms);
+    // The last two holders are a run that outlasts its period, and a manual run without `once`.
+    for (holder, wait_ms, last_call_at) in [
+        (holder(58_000).once_ms(DAY_MS), 60_000, 2_000),
+        (holder(30_000).once_ms(DAY_MS), 32_000, 50_000),
+        (holder(30_000).once_ms(5_000), 32_000, 2_000),
+        (holder(30_000), 32_000, 2_000),
+    ] {
+        let mut scenario = Scenario::at_version_3();
+        scenario.grants(0, holder);
+        for at in (0..100_000).step_by(2_000) {
+            scenario.renews(at, renew(ALICE, "job"));
+            for (who, _) in [(BOB, 0), (CAROL, last_call_at)].into_iter().filter(|call| call.1 == at) {
+                scenario.refuses(at, acquire(who, "job").once_ms(DAY_MS));
+                scenario.queues(at, acquire(who, "job").once_ms(DAY_MS).wait_ms(wait_ms));
+            }
+            let [stuck, _, _, longest_wait_ms] = alarms(&scenario, at);
+            assert_eq!((stuck, longest_wait_ms), (0, 0), "at {at}, with a wait of {wait_ms}");
+        }
+        assert_eq!(lock_report(&scenario, "").totals.refused, 4);
+    }
+}
+
+#[test]
+fn a_run_that_keeps_refusing_calls_is_stuck_one_crash_wait_later() {
+    let mut scenario = Scenario::at_version_3();
+    scenario.grants(0, acquire(ALICE, "job").once_ms(45_000).ttl_ms(30_000));
+    for at in (0..=100_000).step_by(10_000) {
+        scenario.renews(at, renew(ALICE, "job"));
+        scenario.refuses(at, acquire(BOB, "job").once_ms(45_000));
+        assert_eq!(alarms(&scenario, at)[0], u64::from(at == 100_000), "{at}");
+    }
+}
+
+#[test]
+fn a_hold_with_a_maximum_is_overdue_until_the_maximum_caps_its_lease() {
+    let mut scenario = Scenario::at_version_3();
+    scenario.grants(0, acquire(ALICE, "x").ttl_ms(120_000).max_hold_ms(180_000));
+    let of_alice = query("", Criteria { owner: Owner::new("alice").ok(), ..Criteria::default() });
+    let views = |scenario: &Scenario, at| {
+        let scan = scenario.table.scan(ClusterTime(at));
+        let holds = scan.attempts(&of_alice.filter, Fence::MAX, &[NameRange::ALL], 1).holds;
+        (scan.lock_report(&of_alice).totals.overdue, scan.progress(1, |_| 0)[0].overdue, holds[0].renewal)
+    };
+    assert_eq!(views(&scenario, 65_000), (1, 1, RenewalState::Overdue));
+    scenario.renews(65_000, renew(ALICE, "x"));
+    for at in [66_000, 179_000] {
+        assert_eq!(views(&scenario, at), (0, 0, RenewalState::Unknown));
+    }
+}
+
+#[test]
+fn a_host_names_its_overdue_lock_and_its_lost_lock_separately() {
+    for [lost, overdue] in [["z/a", "z/b"], ["z/b", "z/a"]] {
+        let mut scenario = Scenario::at_version_3();
+        scenario.grants(0, acquire(ALICE, lost).owner("h:1").ttl_ms(200));
+        scenario.grants(0, acquire(ALICE, overdue).owner("h:2").ttl_ms(40_000));
+        scenario.tick(21_000);
+        let host = lock_report(&scenario, "").hosts.remove(0);
+        assert_eq!(
+            (host.first_lost_lock, host.first_overdue_lock),
+            (Some(lost.into()), Some(overdue.into()))
+        );
     }
 }
 

@@ -147,8 +147,19 @@ fn totals(totals: &Totals) -> LockTotals {
 }
 
 fn host(row: &HostRow) -> HostSummary {
-    let HostRow { host, overdue, expires_in_ms, lost, lost_ms_ago, first_lock } = row.clone();
-    HostSummary { host, overdue, expires_in_ms, lost, lost_ms_ago, first_lock }
+    let HostRow { host, overdue, expires_in_ms, first_overdue_lock, lost, lost_ms_ago, first_lost_lock } =
+        row.clone();
+    let first_lock = first_overdue_lock.iter().chain(&first_lost_lock).min().cloned().unwrap_or_default();
+    HostSummary {
+        host,
+        overdue,
+        expires_in_ms,
+        first_overdue_lock,
+        lost,
+        lost_ms_ago,
+        first_lost_lock,
+        first_lock,
+    }
 }
 
 fn summary(row: &LockRow) -> LockSummary {

@@ -37,7 +37,10 @@ pub(crate) fn holder(lock: &LockSummary) -> String {
 /// One line for all overdue and lost holds of a host.
 pub(crate) fn host(host: &HostSummary) -> String {
     let overdue = host.expires_in_ms.map(|ms| format!("{} overdue, free within {}", host.overdue, text(ms)));
-    let lost = host.lost_ms_ago.map(|ms| format!("{} lost, the last {} ago", host.lost, text(ms)));
+    let locks = if host.lost == 1 { "lock" } else { "locks" };
+    let lost = host
+        .lost_ms_ago
+        .map(|ms| format!("last to lose {} {locks}, most recently {} ago", host.lost, text(ms)));
     format!("host {}: {}", host.host, overdue.into_iter().chain(lost).collect::<Vec<_>>().join("; "))
 }
 

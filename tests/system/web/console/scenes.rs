@@ -4,7 +4,7 @@ use holdfast_tests::{Client, Cluster, Setup};
 use serde_json::json;
 
 use super::browser::{Browser, ENTER};
-use super::{LONG_MS, attempt, hold, hold_many, post, queue};
+use super::{LONG_MS, attempt, hold, hold_many, post, queue, stand_by};
 use crate::observability::overview::typed;
 
 /// Asserts that every view ranks this lock first, and that none reports an all-clear.
@@ -51,7 +51,7 @@ async fn the_longest_stuck_lock_is_listed_first_however_many_locks_are_healthy()
     for name in (0..55).map(|n| format!("election-{n}")) {
         post(&client, &format!("/v1/elections/{name}/campaign"), json!({"owner": "a", "ttl_ms": LONG_MS}))
             .await;
-        queue(&client, attempt(&name, "standby")).await;
+        stand_by(&client, &name, "standby").await;
     }
     hold(&client, &attempt("nightly-invoices", "billing-3:41")).await;
     for n in 0..10 {
