@@ -85,7 +85,7 @@ impl Service {
             let found = self
                 .attempts(context, Permission::Operate, attempt_filter, Consistency::Linearizable)
                 .await?;
-            let ended = self.end_attempts(context, &found, &by).await?;
+            let ended = self.end_attempts(context, &found, &by).await.map_err(interrupted)?;
             let (of, who, why) = (owner.as_str(), by.by.as_str(), by.reason.as_str());
             let OwnerReleased { released, left, .. } = ended;
             tracing::warn!(
@@ -231,8 +231,32 @@ pub(super) async fn unless_over<T>(
     }
 }
 
+/// A command that fails had no effect itself, but the other commands of its request may have had one.
+fn interrupted(error: ServiceError) -> ServiceError {
+    if !error.0.code.had_no_effect() {
+        return error;
+    }
+    let detail = format!(
+        "The request was interrupted by the error {}, and may have ended some holds and waits. Retry it to end the rest.",
+        error.0.code.as_str()
+    );
+    ServiceError::new(ErrorCode::UnknownOutcome, detail)
+}
+
 fn no_such_session() -> ServiceError {
     let detail = "No open session has this id: it has ended or never existed. \
                   See `holdfast session list` or GET /v1/sessions for the open sessions.";
     ServiceError::new(ErrorCode::SessionNotFound, detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_release_of_all_holds_never_claims_that_nothing_was_changed() {
+        let error = interrupted(ServiceError::new(ErrorCode::NoLeader, "Nothing was changed.")).0;
+        assert_eq!(error.code, ErrorCode::UnknownOutcome);
+        assert!(error.detail.contains("no_leader") && !error.detail.contains("Nothing"), "{}", error.detail);
+    }
 }
