@@ -18,6 +18,9 @@ pub struct RedisOverview {
     pub nodes: Vec<RedisPortStatus>,
     /// The 100 owners with the most connections. Empty if `restricted`.
     pub clients: Vec<RedisClients>,
+    /// How many owners have connections; 0 if `restricted`.
+    #[serde(default)]
+    pub clients_total: u64,
     /// True if the caller may not read all names.
     pub restricted: bool,
 }

@@ -5,10 +5,10 @@
 //
 // A new module also needs a line in the table of src/routes/console.rs.
 
-import { ACTIONS, followLink, openLink, search, submitEnding, submitKey } from './js/actions.js';
-import { followCluster, reconnect } from './js/connection.js';
+import { ACTIONS, followLink, search, submitEnding, submitKey, submitSearch } from './js/actions.js';
+import { followCluster, noteBlocked, reconnect } from './js/connection.js';
 import { byId } from './js/dom.js';
-import { fragment, readAddress } from './js/links.js';
+import { readAddress } from './js/links.js';
 import { render } from './js/render.js';
 import { state } from './js/state.js';
 import { prepareCharts } from './js/views/charts.js';
@@ -37,7 +37,7 @@ function start() {
     'end-form': submitEnding,
     search() {
       clearTimeout(typing);
-      if (byId('find').value) openLink(fragment('lock', byId('find').value));
+      if (byId('find').value) submitSearch();
     },
   };
   document.addEventListener('submit', (event) => {
@@ -51,7 +51,9 @@ function start() {
   });
   byId('end-form').addEventListener('input', renderEnding);
   byId('end-cancel').addEventListener('click', () => byId('end').close());
+  byId('end').addEventListener('cancel', (event) => state.ending?.isSending && event.preventDefault());
   byId('end').addEventListener('close', () => byId('end').open || Object.assign(state, { ending: null }));
+  document.addEventListener('securitypolicyviolation', noteBlocked);
   document.addEventListener('click', handleClick);
   document.addEventListener('keydown', handleKey);
   document.addEventListener('visibilitychange', reconnect);

@@ -1,9 +1,11 @@
 //! The console in a real Chromium. A browser is expensive, so each test checks several things with one.
 
 mod browser;
+mod endings;
 mod failover;
 mod hostile;
 mod layout;
+mod lists;
 mod on_call;
 mod permissions;
 mod questions;

@@ -5,15 +5,16 @@ import { moveScope, reconnect, useKey } from './connection.js';
 import { byId, foreign, show } from './dom.js';
 import { ENDINGS } from './endings.js';
 import { address, readAddress } from './links.js';
-import { readSoon } from './reads.js';
+import { findExact, readSoon } from './reads.js';
 import { announce, render } from './render.js';
-import { LIST_MAX, ROWS_MAX, state, TIMEOUT_MS } from './state.js';
+import { FIRST_PAGE, LIST_MAX, state, TIMEOUT_MS } from './state.js';
+import { holdsAndWaits } from './text.js';
 import { endingCall, endingCommand, renderEnding } from './views/end_form.js';
 import { allEvents } from './views/events.js';
 
 /** The target is fixed here. Later reads change the consequences that are shown, and never the fence. */
 function openEnding(kind, target) {
-  state.ending = { kind, name: state.selected.lock, ...target, isSending: false };
+  state.ending = { kind, name: state.selected.lock, ...target, isSending: false, ended: { released: 0, left: 0 } };
   byId('reason').value = '';
   show('end-error');
   renderEnding();
@@ -21,39 +22,50 @@ function openEnding(kind, target) {
   byId('reason').focus();
 }
 
-/** Repeats the request until no holds remain. Returns the last response, with the counts of all responses added up. */
-async function send({ path, query, body }, before = {}) {
-  const response = await (await request(path, query, AbortSignal.timeout(TIMEOUT_MS), body)).json();
-  const total = {
-    ...response,
-    released: response.released + (before.released ?? 0),
-    left: response.left + (before.left ?? 0),
-  };
-  return response.remaining > 0 ? send({ path, query, body }, total) : total;
+/** Repeats the request until no holds remain, and adds up the counts in `ending.ended`, which outlasts a failure. */
+async function send(ending, { path, query, body }) {
+  do {
+    const response = await (await request(path, query, AbortSignal.timeout(TIMEOUT_MS), body)).json();
+    const { released, left } = ending.ended;
+    ending.ended = { ...response, released: released + (response.released ?? 0), left: left + (response.left ?? 0) };
+  } while (ending.ended.remaining > 0);
 }
 
+/** Sends the request of the form, and describes its result. */
+async function end(ending, call) {
+  try {
+    await send(ending, call);
+    return { tone: 'good', text: ENDINGS[ending.kind].outcome(ending, ending.ended) };
+  } catch (error) {
+    const isKnown = error instanceof Refusal && ![undefined, 'unknown_outcome', 'internal'].includes(error.code);
+    ending.isUncounted ||= !isKnown;
+    const { released, left } = ending.ended;
+    const progress = released + left > 0 && `${holdsAndWaits(released, left)} ended before a request failed.`;
+    const why = isKnown ? error.message : 'The request was not confirmed, but may have been applied. You can retry it.';
+    return { tone: 'warn', text: progress ? `${progress} ${why}` : why };
+  }
+}
+
+/** A request cannot be taken back, so its result is shown even if the user has left the form. */
 export async function submitEnding() {
-  const { ending } = state;
+  const { ending, key } = state;
   const call = endingCall();
   show('end-error', !call.body.reason && 'Enter a reason.');
-  if (!call.body.reason) return;
+  if (!call.body.reason || ending.isSending) return;
   ending.isSending = true;
   render();
-  try {
-    const response = await send(call);
-    if (state.ending !== ending) return;
-    state.outcome = ENDINGS[ending.kind].outcome(ending, response);
-    byId('end').close();
-    byId('detail').focus();
-    announce(state.outcome);
-  } catch (error) {
-    const isKnown = error instanceof Refusal && error.code !== 'unknown_outcome';
-    const text = isKnown
-      ? error.message
-      : 'The request was not confirmed, but may have been applied. You can retry it.';
-    if (state.ending === ending) show('end-error', foreign(text));
-  }
+  const outcome = await end(ending, call);
   ending.isSending = false;
+  if (state.ending === ending && outcome.tone !== 'good') {
+    show('end-error', foreign(outcome.text));
+  } else if (state.key === key) {
+    if (state.ending === ending) {
+      byId('end').close();
+      byId('detail').focus();
+    }
+    state.outcome = outcome;
+    announce(outcome.text);
+  }
   readSoon();
   render();
 }
@@ -74,8 +86,8 @@ export function followLink() {
   if (isOtherSearch) Object.assign(state, { seq: null, events: [], paused: null });
   if (isOtherSearch || changes('filter', 'page')) state.overview = null;
   if (changes('page')) Object.assign(state, { sessions: null, redis: null });
-  if (changes('page') || chosen.selected) window.scrollTo(0, 0);
-  Object.assign(state, chosen, { detail: null, outcome: null, ending: null, pages: [], limit: ROWS_MAX });
+  if (changes('page', 'after') || chosen.selected) window.scrollTo(0, 0);
+  Object.assign(state, chosen, { detail: null, outcome: null, ending: null });
   byId('end').close();
   byId('find').value = state.find;
   if (moveScope(state.selected?.lock) || isOtherSearch) reconnect();
@@ -84,22 +96,27 @@ export function followLink() {
   byId('detail').focus({ preventScroll: true });
 }
 
-/** Changes some choices of the page that is shown. */
-function choose(choices) {
-  history.pushState(null, '', address({ ...state, ...choices }));
+/** Changes some choices of the page that is shown. A list starts again at its beginning, unless the choices say otherwise. */
+function choose(choices, earlier = [], method = 'pushState') {
+  history[method]({ earlier }, '', address({ ...state, ...FIRST_PAGE, ...choices }));
   followLink();
-}
-
-export function openLink(hash) {
-  if (new URL(hash, location.href).hash === location.hash) followLink();
-  else location.hash = hash;
 }
 
 /** Typing a search adds only one entry to the browser's history. */
-export function search() {
-  const page = ['overview', 'events'].includes(state.page) ? state.page : 'locks';
-  history[state.find ? 'replaceState' : 'pushState'](null, '', address({ ...state, page, find: byId('find').value }));
-  followLink();
+function showMatches(page, choices) {
+  const method = state.find && page === state.page ? 'replaceState' : 'pushState';
+  choose({ ...choices, page, find: byId('find').value }, [], method);
+}
+
+export const search = () => showMatches(['overview', 'events'].includes(state.page) ? state.page : 'locks');
+
+/** Shows all matches, and then opens the lock or the owner with exactly that name, unless the user has moved on. */
+export async function submitSearch() {
+  showMatches(state.page === 'events' ? 'events' : 'locks', { filter: '', prefix: '' });
+  const [{ find }, { hash }] = [state, location];
+  // If this fails, the matches stay on the screen, and their own read reports the problem.
+  const exact = await findExact(find, AbortSignal.timeout(TIMEOUT_MS)).catch(() => null);
+  if (exact && location.hash === hash && byId('find').value === find) location.hash = exact;
 }
 
 /** `navigator.clipboard` needs TLS or localhost. The copy event works everywhere. */
@@ -119,12 +136,6 @@ async function writeClipboard(text) {
   return isCopied;
 }
 
-function showPage(pages) {
-  state.pages = pages;
-  window.scrollTo(0, 0);
-  readSoon();
-}
-
 export const ACTIONS = {
   endHold: (fence) =>
     openEnding(
@@ -138,18 +149,15 @@ export const ACTIONS = {
   sort: (order) => choose({ order, reverse: order === state.order && !state.reverse ? 'true' : '' }),
   filter: (filter) => choose({ filter }),
   range: (range) => choose({ range }),
-  nextPage: (after) => showPage([...new Set([...state.pages, after])]),
-  previousPage: () => showPage(state.pages.slice(0, -1)),
-  moreRows() {
-    state.limit = Math.min(LIST_MAX, 4 * state.limit);
-    readSoon();
-  },
+  nextPage: (after) => after !== state.after && choose({ after, limit: state.limit }, [...state.earlier, state.after]),
+  previousPage: () => choose({ after: state.earlier.at(-1), limit: state.limit }, state.earlier.slice(0, -1)),
+  moreRows: () => choose({ limit: Math.min(LIST_MAX, 4 * state.limit) }, [], 'replaceState'),
   prefix(prefix) {
     choose({ prefix });
     byId('tree').focus();
   },
   showAll() {
-    choose({ prefix: '', find: '' });
+    choose({ prefix: '', find: '', filter: '' });
     byId('find').focus();
   },
   eventFilter: (eventFilter) => Object.assign(state, { eventFilter }),

@@ -43,12 +43,27 @@ export async function request(path, query, signal, body) {
     await new Promise((resolve) => setTimeout(resolve, READ_GAP_MS));
     return request(path, query, signal, body);
   }
-  if (!response.ok) throw new Refusal(response.status, await response.json().catch(() => ({})));
+  const refusal = !response.ok && new Refusal(response.status, await response.json().catch(() => ({})));
+  // An error without a code comes from a proxy.
+  if (!state.isStreaming && (!refusal || refusal.code)) state.heardAt = now();
+  if (refusal) throw refusal;
   return response;
+}
+
+/**
+ * Whether a node responds, but rejects this page's origin. A browser reports that like a network error, so the same
+ * request is first sent without CORS. That request succeeds if anything responds, although its response cannot be read.
+ */
+export async function rejectsPage(node, signal) {
+  const ask = (mode) =>
+    fetch(`${node}/v1/whoami`, { mode, credentials: 'include', cache: 'no-store', signal }).then(
+      () => true,
+      () => false,
+    );
+  return (await ask('no-cors')) && !(await ask('cors')) && !signal.aborted;
 }
 
 export async function get(path, query, signal) {
   const response = await request(path, query, AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]));
-  if (!state.isStreaming) state.heardAt = now();
   return readJson(await response.text());
 }

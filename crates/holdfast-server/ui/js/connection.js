@@ -1,14 +1,15 @@
 // Follows one node's events, and fails over to the next node.
 
-import { get, readJson, request } from './api.js';
+import { get, Refusal, readJson, rejectsPage, request } from './api.js';
 import { byId, foreign, show } from './dom.js';
 
 import { keepReading, pause, readAll, reads, scopeQuery } from './reads.js';
-import { render } from './render.js';
+import { announce, render } from './render.js';
 import {
   EVENTS_MAX,
   EVENTS_SEARCHED,
   hasNoLeader,
+  isEventOf,
   isNarrowed,
   LAG_SAMPLES,
   matches,
@@ -18,10 +19,11 @@ import {
   READ_GAP_MS,
   state,
   TIMEOUT_MS,
+  trimmed,
   unixMsOf,
 } from './state.js';
 
-/** How long the other nodes get to say whether they know a leader. */
+/** How long the other nodes get to say whether they know a leader, or accept this page. */
 const PROBE_MS = 2000;
 
 let connection = new AbortController();
@@ -37,6 +39,7 @@ function noteCluster(cluster) {
     throw RECONNECT;
   }
   state.cluster = cluster;
+  if (state.node === location.origin) state.homeId = cluster.node_id;
   for (const { id, lag } of cluster.members) {
     state.lag.set(id, [...(state.lag.get(id) ?? []), lag ?? 0].slice(-LAG_SAMPLES));
   }
@@ -52,14 +55,17 @@ function noteNodes(cluster, pageUrls) {
 
 function noteStatus(status) {
   if (status.access_revision > state.permissions.revision) throw RECONNECT;
-  if (status.cluster.leader_id === null) {
-    // The first status of a stream can be a second older than the read before it.
-    if (state.status) throw RECONNECT;
-    state.status = status;
-    return;
-  }
+  // The first status of a stream can be a second older than the read before it.
+  const isFirst = !state.status;
   state.status = status;
-  noteCluster(status.cluster);
+  if (status.cluster.leader_id === null) {
+    if (isFirst) return;
+    throw RECONNECT;
+  }
+  if (!isFirst) {
+    noteCluster(status.cluster);
+    state.isClusterCurrent = true;
+  }
   noteNodes(status.cluster, status.page_urls);
 }
 
@@ -85,16 +91,14 @@ function keep(events, event) {
   if (events.length > EVENTS_MAX) events.shift();
 }
 
-function isWanted({ name, owner }) {
-  return (
-    name.startsWith(state.prefix) && [name, owner].some((text) => text.toLowerCase().includes(state.find.toLowerCase()))
-  );
-}
+const isWanted = (event) => event.name.startsWith(state.prefix) && isEventOf(event, trimmed(state.find));
 
 function noteLockEvent(event) {
   const isReset = event.event === 'reset';
   if (isReset && state.seq !== null)
     keep(state.events, { ...event, detail: `Some events were missed: ${event.reason}.` });
+  if (isReset && state.seq === null) state.lookBack = { events: 0 };
+  if (!isReset && state.lookBack) state.lookBack.unixMs ??= unixMsOf(now() - event.age_ms);
   if (!isReset && isWanted(event)) keep(state.events, event);
   if (isReset || event.name === state.selected?.lock) reads.isHistoryOld = true;
   state.seq = event.seq;
@@ -113,6 +117,7 @@ async function streamEvents(controller) {
   const past = isNarrowed() || state.scope !== '*' ? EVENTS_SEARCHED : EVENTS_MAX;
   const latest = async () => (await get('/v1/locks', { ...scopeQuery(), limit: 1 }, controller.signal)).seq;
   const since = state.seq ?? Math.max(0, (await latest()) - past);
+  if (state.seq === null) state.lookBack = since > 0 ? { events: past } : null;
   const query = { ...scopeQuery(), since, include: 'age,cluster' };
   const inTime = (promise) => {
     const timer = setTimeout(() => controller.abort(new Error('The node is not responding.')), TIMEOUT_MS);
@@ -134,7 +139,7 @@ async function streamEvents(controller) {
     state.heardAt = now();
     // A node that cannot serve sends a stream without an id.
     if (!state.isStreaming && lines.some((line) => line.startsWith('id:'))) {
-      Object.assign(state, { isStreaming: true, failure: null });
+      Object.assign(state, { isStreaming: true, failure: null, rejecting: [] });
       render();
     }
   }
@@ -158,22 +163,34 @@ async function followNode(controller) {
   if (state.permissions.known) {
     const cluster = await get('/v1/cluster', {}, signal);
     noteNodes(cluster);
-    if (cluster.leader_id === null) await leaveLeaderless(cluster, signal);
+    if (cluster.leader_id === null) await Promise.all([leaveLeaderless(cluster, signal), findRejecting()]);
     noteCluster(cluster);
+    // Just after a failure, the next node may not have noticed it yet. Its stream confirms that all is well.
+    state.isClusterCurrent = !state.failure || !mayRead() || cluster.health.status !== 'ok';
+  } else {
+    forgetData(state.permissions);
   }
   moveScope(state.currentAt === null && state.selected?.lock);
   if (!mayRead()) {
-    state.failure = null;
+    Object.assign(state, { failure: null, rejecting: [] });
     render();
     return pause(TIMEOUT_MS, signal);
   }
+  if (hasNoLeader()) state.failure = new Error('The node has no leader.');
   Object.assign(reads, { lastAt: now(), isHistoryOld: true });
   await readAll(signal);
-  if (hasNoLeader()) {
-    state.failure = new Error('The node has no leader.');
-    return pause(READ_GAP_MS, signal);
-  }
+  if (hasNoLeader()) return pause(READ_GAP_MS, signal);
   return Promise.all([streamEvents(controller), keepReading(signal)]);
+}
+
+async function findRejecting() {
+  const others = state.nodes.filter((node) => node !== location.origin);
+  const rejects = await Promise.all(others.map((node) => rejectsPage(node, AbortSignal.timeout(PROBE_MS))));
+  if (!state.isStreaming) state.rejecting = others.filter((_, at) => rejects[at]);
+}
+
+export function noteBlocked({ blockedURI }) {
+  if (URL.canParse(blockedURI)) state.blocked.add(new URL(blockedURI).origin);
 }
 
 /** Decides how to continue after a connection has ended. Returns how long to wait. */
@@ -186,6 +203,7 @@ function recover(error) {
     return 0;
   }
   state.failure = error;
+  if (!(error instanceof Refusal) || state.cluster?.health.status === 'ok') state.isClusterCurrent = false;
   state.node = state.nodes[(state.nodes.indexOf(state.node) + 1) % state.nodes.length];
   return state.node === location.origin || hasNoLeader() ? READ_GAP_MS : 100;
 }
@@ -194,6 +212,7 @@ export async function followCluster() {
   for (;;) {
     const controller = new AbortController();
     connection = controller;
+    if (document.hidden) state.isClusterCurrent = false;
     // A browser has only six connections to a host, so a hidden tab keeps none.
     const following = document.hidden ? pause(60_000, controller.signal) : followNode(controller);
     const waitMs = await following.then(
@@ -202,6 +221,8 @@ export async function followCluster() {
     );
     controller.abort();
     state.isStreaming = false;
+    // This runs beside the retries, so that a silent node does not delay them.
+    if (waitMs >= READ_GAP_MS) findRejecting();
     if (waitMs > 0) {
       connection = new AbortController();
       render();
@@ -210,8 +231,15 @@ export async function followCluster() {
   }
 }
 
-export function useKey(key) {
+/** Removes all that the former caller has read or done. */
+function forgetData(permissions) {
   byId('end').close();
-  Object.assign(state, noData(), { key, isSigningIn: false, failure: null, currentAt: null });
+  announce('');
+  Object.assign(state, noData(), { permissions, currentAt: null });
+}
+
+export function useKey(key) {
+  forgetData(null);
+  Object.assign(state, { key, isSigningIn: false, failure: null });
   reconnect();
 }

@@ -3,11 +3,14 @@
 import { foreign, h, t } from './dom.js';
 import { isOverdue, isTake } from './liveness.js';
 import { state } from './state.js';
-import { count, exactSpan, span, sum } from './text.js';
+import { count, exactSpan, holdsAndWaits, number, span, sum } from './text.js';
 import { otherLocks } from './words.js';
 
 const RENEWED_NAMED_MAX = 5;
+export const ONE_WAIT = 'the wait';
 const UNAWARE = 'Until then it may keep working, and only a store that checks fencing tokens will reject its writes.';
+const SUCCESSION =
+  'Waiters get each lock with a higher fence, but only after any lock-delay that its holder asked for.';
 
 /** The waiters at the front of the queue that fit beside these holders, up to one that also needs other locks. */
 function admitted({ limit, holders, queue }) {
@@ -60,17 +63,30 @@ export function holdConsequences(lock, holder, age) {
     isOverdue(holder) &&
       `Its renewal is overdue. If you do nothing, the lease expires in ${span(holder.expires_in_ms - age)}.`,
     holder.session && 'Its session stays open and keeps its other locks.',
-    holder.together_count && t`It keeps the locks that it acquired together with this one: ${otherLocks(holder)}.`,
+    holder.together_count &&
+      t`It also holds ${otherLocks(holder)}, acquired together with this lock. When it finds out, ${h('code', 'holdfast lock --also')} stops its job and releases all of them, and other clients may do the same.`,
     holder.period_ms && !holder.releasing && 'Its run does not count as done, so the job may run again in this period.',
     `Only the hold with fence ${holder.fence} ends. A newer hold is not affected.`,
   ];
 }
 
+/** How many waits an owner has, in words. The node lists only the front of a long queue. */
+export function waitsOf({ queue, queue_length: total }, owner) {
+  const listed = queue.filter((waiter) => waiter.owner === owner).length;
+  if (total > queue.length) return `at least ${count(listed, 'wait')}`;
+  return listed > 1 ? `all ${number(listed)} waits` : ONE_WAIT;
+}
+
 export function waitConsequences(lock, owner, age) {
+  const waits = waitsOf(lock, owner);
   const many = lock.queue.find((waiter) => waiter.owner === owner && waiter.together_count);
   const queue = lock.queue.filter((waiter) => waiter.owner !== owner);
   const isQueueKnown = queue.length > 0 || lock.queue.length === lock.queue_length;
   return [
+    waits !== ONE_WAIT && [
+      h('b.bad', `This ends ${waits}`),
+      ' of this owner. Different clients can have the same owner.',
+    ],
     t`Every wait of ${foreign(owner)} for this lock fails immediately with the error lease_forced. The client can retry.`,
     many && t`It also stops waiting for ${otherLocks(many)}.`,
     isQueueKnown && successionWords({ ...lock, queue }, (lock.delay_ms ?? 0) - age),
@@ -87,7 +103,7 @@ export function connectionWords({ redis_takers: takers, redis_connections: open 
 }
 
 /** One crashed process does not show that its host is dead. */
-function livingWords({ holds, holds_total: total, renewed_total: renewed = 0, overdue_total: overdue = 0 }) {
+function livingWords({ holds, holds_total: total, renewed_total: renewed, overdue_total: overdue }) {
   const advice =
     'This may affect a running process. To end only the holds of a dead process, open the page of its exact owner.';
   if (renewed === 0) {
@@ -106,7 +122,7 @@ export function ownerConsequences(owner, seen, current) {
     owner === 'redis@upstream' &&
       'This also deletes ordinary data that the take-over copied, and a later hand-back deletes it from Redis too.',
     livingWords(current),
-    `${count(seen.holds_total, 'hold')} and ${count(seen.waits_total, 'wait')} will end. Each lock goes to its next waiter, with a higher fence.`,
+    `${holdsAndWaits(Math.min(seen.holds_total, current.holds_total), current.waits_total)} will end. ${SUCCESSION}`,
     labels.some((label) => label !== owner) && t`This covers every owner that starts with “${foreign(`${owner}:`)}”.`,
     connectionWords(seen),
     `A holder that is still running finds out when it renews or releases. ${UNAWARE}`,
@@ -119,8 +135,8 @@ export function ownerConsequences(owner, seen, current) {
 export function sessionConsequences(session, age) {
   const owner = foreign(session.owner);
   return [
-    `${count(session.holds.length, 'hold')} and ${count(session.waits.length, 'wait')} will end immediately, along with any that the session adds before you confirm.`,
-    'Each lock goes to its next waiter, with a higher fence.',
+    `${holdsAndWaits(session.holds.length, session.waits.length)} will end immediately, along with any that the session adds before you confirm.`,
+    SUCCESSION,
     t`${owner} finds out at its next renewal, usually within ${exactSpan(session.ttl_ms / 3)}. ${UNAWARE}`,
     isOverdue(session) &&
       `Its renewal is overdue. If you do nothing, it expires in ${span(session.expires_in_ms - age)}.`,

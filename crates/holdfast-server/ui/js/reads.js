@@ -1,25 +1,64 @@
 // Reads the overview and the details, and decides when to read them again.
 
 import { get } from './api.js';
+import { fragment } from './links.js';
 import { render } from './render.js';
-import { hasNoLeader, now, RANGES_MS, READ_GAP_MS, ROWS_MAX, state } from './state.js';
+import { hasNoLeader, isNarrowed, now, RANGES_MS, READ_GAP_MS, ROWS, ROWS_MAX, state, trimmed } from './state.js';
 
 const consistency = () => (hasNoLeader() ? 'stale' : null);
 export const scopeQuery = () =>
   state.scope.endsWith('*') ? { prefix: state.scope.slice(0, -1) } : { name: state.scope };
 
-/** The node counts and ranks. The console computes no verdict from the rows that it has. */
-function readOverview(signal) {
-  const { prefix, find: search, order, reverse, limit, filter } = state;
-  const list = { order, reverse, limit, after: state.pages.at(-1), ...(filter && { [filter]: true }) };
-  const query = state.page === 'locks' ? list : { limit: 1, step_ms: RANGES_MS[state.range] / 60 };
-  return get('/v1/overview', { ...query, prefix, search, consistency: consistency() }, signal);
+/** Reads the overview for a search. Spaces around the search are ignored if nothing matches with them. */
+async function readMatches(search, query, signal) {
+  const overview = await get('/v1/overview', { ...query, search, consistency: consistency() }, signal);
+  const isTrimmed = overview.totals.locks === 0 && search !== trimmed(search);
+  return isTrimmed ? readMatches(trimmed(search), query, signal) : { ...overview, search };
 }
 
+/** The node counts and ranks. The console computes no verdict from the rows that it has. */
+function readOverview(signal) {
+  const { prefix, find, order, reverse, limit, after, filter } = state;
+  const list = { order, reverse, limit, after, ...(filter && { [filter]: true }) };
+  const summary = { limit: isNarrowed() ? ROWS : 1, step_ms: RANGES_MS[state.range] / 60 };
+  return readMatches(find, { ...(state.page === 'locks' ? list : summary), prefix }, signal);
+}
+
+const isInUse = (summary) =>
+  summary && (summary.holders + summary.waiting > 0 || summary.delay_ms > 0 || summary.blocked_by_key);
+
+/** The URL of the lock in use with exactly this name, or of the owner with this name if nothing else matches. */
+export async function findExact(text, signal) {
+  const { search, totals } = await readMatches(text, { limit: 1 }, signal);
+  const query = { limit: 1, consistency: consistency() };
+  const { locks } = await stamped(get('/v1/overview', { ...query, name: search }, signal));
+  if (isInUse(locks?.[0])) return fragment('lock', search);
+  const owned = await get('/v1/holds', { ...query, owner: search }, signal);
+  return totals.locks > 0 && owned.holds_total + owned.waits_total >= totals.locks && fragment('owner', search);
+}
+
+/** The node does not say whether a session that it cannot find has ever existed, but the console may have shown it. */
+async function readSession(id, query, signal) {
+  const wasOpen = Boolean(state.detail?.session || state.detail?.wasOpen);
+  try {
+    return { session: await get(`/v1/sessions/${id}`, query, signal) };
+  } catch (error) {
+    if (error.code !== 'session_not_found') throw error;
+    const hidden = state.permissions.read.includes('*') ? '' : ', or it has no lock that you have permission to read';
+    const text = wasOpen ? 'This session has expired or was closed' : 'No open session has this id';
+    return { wasOpen, refusal: `${text}${hidden}.` };
+  }
+}
+
+/** If a lock or an owner is unknown, the user may have typed only a part of its name, so the matches are read too. */
 async function readDetail({ lock: name, session, owner }, signal) {
   const query = { consistency: consistency() };
-  if (session) return { session: await get(`/v1/sessions/${session}`, query, signal) };
-  if (owner) return { holds: await get('/v1/holds', { ...query, owner }, signal) };
+  const matches = () => !state.outcome && stamped(readMatches(name ?? owner, { limit: ROWS }, signal));
+  if (session) return readSession(session, query, signal);
+  if (owner) {
+    const holds = await get('/v1/holds', { ...query, owner }, signal);
+    return { holds, matches: holds.holds_total + holds.waits_total === 0 && (await matches()) };
+  }
   const [
     { lock, done, ...details },
     {
@@ -34,7 +73,12 @@ async function readDetail({ lock: name, session, owner }, signal) {
     reads.isHistoryOld = false;
     history = await get('/v1/locks/-/history', { ...query, name, limit: ROWS_MAX }, signal);
   }
-  return { lock: { ...lock, done, holders, queue }, history, summary };
+  return {
+    lock: { ...lock, done, holders, queue, election: summary?.election },
+    history,
+    summary,
+    matches: !summary && !done && history.endings.length === 0 && (await matches()),
+  };
 }
 
 /** Timestamps a response. An error that every node would return is shown instead of causing a failover. */
@@ -55,7 +99,7 @@ const READS = {
   detail: ['detail', (signal) => readDetail(state.selected, signal)],
   sessions: [
     'sessions',
-    (signal) => get('/v1/sessions', { limit: ROWS_MAX, after: state.pages.at(-1), consistency: consistency() }, signal),
+    (signal) => get('/v1/sessions', { limit: ROWS_MAX, after: state.after, consistency: consistency() }, signal),
   ],
   redis: ['redis', (signal) => get('/v1/redis/overview', { prefix: state.keys, consistency: consistency() }, signal)],
 };

@@ -2,9 +2,9 @@
 
 import { byId, foreign, quiet, show } from './dom.js';
 import { elapsed, isLive, mayRead, state } from './state.js';
-import { attentionView, hintsView, lossesView, totalsView } from './views/attention.js';
+import { attentionView, hintsView, lossesView, matchesView, totalsView } from './views/attention.js';
 import { chartsNote, drawCharts, rangesView } from './views/charts.js';
-import { detailView } from './views/detail.js';
+import { detailView, outcomeView } from './views/detail.js';
 import { renderEnding } from './views/end_form.js';
 import { eventChoicesView, eventsView, scopesView } from './views/events.js';
 import { callerView, freshnessView, healthView, healthWord, navigationView } from './views/header.js';
@@ -24,9 +24,10 @@ const of = (field, view) => () => {
 /** The view of each element, by its id. Only those of the page that is shown are drawn. */
 const VIEWS = {
   pages: navigationView,
-  hints: hintsView,
+  hints: () => [state.page !== 'detail' && outcomeView(), hintsView()],
   totals: of('overview', totalsView),
   attention: of('overview', attentionView),
+  matches: () => state.overview?.totals && matchesView(state.overview, elapsed(state.overview)),
   ranges: rangesView,
   'charts-note': () => state.overview?.totals && chartsNote(state.overview),
   losses: of('overview', lossesView),

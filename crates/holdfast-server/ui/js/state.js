@@ -42,9 +42,14 @@ export const CHOICES = {
   filter: '',
   order: 'name',
   reverse: '',
+  after: '',
+  limit: String(ROWS_MAX),
   range: '10m',
   keys: '',
 };
+
+/** The choices that show the beginning of a list. */
+export const FIRST_PAGE = { after: CHOICES.after, limit: CHOICES.limit };
 
 export const now = () => performance.now();
 /** The browser's wall clock at a time of `now`. */
@@ -54,6 +59,8 @@ export const unixMsOf = (at) => Date.now() - (now() - at);
 export const noData = () => ({
   permissions: null,
   cluster: null,
+  /** False from a failure until the cluster's health is known again. */
+  isClusterCurrent: false,
   status: null,
   lag: new Map(),
   /** What the members report about their machines. */
@@ -65,9 +72,13 @@ export const noData = () => ({
   /** The last lock event that has arrived. */
   seq: null,
   events: [],
+  /** If older events were left out: how many past events were read, and the time of the first that arrived. */
+  lookBack: null,
   clusterEvents: [],
   /** The events that stay on the screen while the list is paused. */
   paused: null,
+  /** The result of the last action, as `{tone, text}`. */
+  outcome: null,
 });
 
 export const state = {
@@ -77,6 +88,11 @@ export const state = {
   /** The origin of the node in use, and those of all known nodes. */
   node: location.origin,
   nodes: [location.origin],
+  /** The id of the node that served this page. */
+  homeId: null,
+  /** The nodes that respond but reject this page's origin, and those that its content security policy blocks. */
+  rejecting: [],
+  blocked: new Set(),
   isStreaming: false,
   /** When a node last answered, and when the data was last known to be current. */
   heardAt: -Infinity,
@@ -85,16 +101,14 @@ export const state = {
   /** The readable name or prefix whose events are shown, written as in the access policy. */
   scope: '*',
   ...CHOICES,
-  limit: ROWS_MAX,
-  /** The `after` of each page of the list up to the one that is shown. */
-  pages: [],
+  /** The `after` of each earlier page of the list. It is kept in the browser's history. */
+  earlier: [],
   eventFilter: 'all',
   /** `{lock}`, `{session}` or `{owner}`. */
   selected: null,
   expanded: new Set(),
   /** What the form is about to end: its kind in `ENDINGS`, and its target. */
   ending: null,
-  outcome: null,
   copied: null,
 };
 
@@ -109,6 +123,27 @@ export const countedMs = ({ restricted, covers_ms: byLockMs, timeline }) =>
 export const hasNoLeader = () => state.cluster?.leader_id === null;
 export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS && !hasNoLeader();
 export const isUnreachable = () => !state.isStreaming && state.failure !== null && now() - state.heardAt > TIMEOUT_MS;
+/** Whether the console cannot get current data, and a node that might have it does not accept this page. */
+export const isRejected = () =>
+  state.rejecting.length > 0 &&
+  state.failure !== null &&
+  (hasNoLeader() || now() - (state.currentAt ?? 0) > TIMEOUT_MS);
+export const isHealthKnown = () =>
+  !isUnreachable() && !isRejected() && (hasNoLeader() || (state.isClusterCurrent && (isLive() || !state.isStreaming)));
+/** Whether this page has a URL for each member, and may connect to it. */
+export const canTryAllNodes = () =>
+  state.cluster !== null &&
+  state.nodes.filter((node) => !state.blocked.has(node)).length >= state.cluster.members.length;
+
+export const isEventOf = ({ name, owner }, search) =>
+  [name, owner].some((text) => text.toLowerCase().includes(search.toLowerCase()));
+export const trimmed = (search) => search.trim() || search;
+/** The search whose matches are shown. Spaces around it are ignored if nothing matches with them. */
+export function shownSearch() {
+  const { find, page, events, overview } = state;
+  if (page !== 'events') return overview?.search ?? find;
+  return events.some((event) => event.name && isEventOf(event, find)) ? find : trimmed(find);
+}
 
 /** The time to add to the durations in a response. It stops advancing while the console is not live. */
 export const elapsed = (response) => Math.max(0, (state.currentAt ?? 0) - response.at);

@@ -6,6 +6,7 @@ import { HOUR_MS } from './state.js';
 export const number = new Intl.NumberFormat('en').format;
 export const count = (amount, singular, plural = `${singular}s`) =>
   `${number(amount)} ${amount === 1 ? singular : plural}`;
+export const holdsAndWaits = (holds, waits) => `${count(holds, 'hold')} and ${count(waits, 'wait')}`;
 export const sum = (values) => values.reduce((total, value) => total + value, 0);
 const DATE = new Intl.DateTimeFormat('en-GB', {
   day: 'numeric',

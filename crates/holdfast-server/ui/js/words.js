@@ -32,20 +32,17 @@ export function endingWords(cause, { by, reason }) {
   ];
 }
 
-export const who = ({ owner, caller }) => [h('b', foreign(owner)), caller && t` · caller ${foreign(caller)}`];
+/** Whether a `once` hold completed its run. Other holds have no `done`. */
+export const runWords = ({ done }) =>
+  done !== undefined && (done ? tag('good', 'run completed') : tag('warn', 'run not completed'));
 
-/** An election is stored as a lock. Only a campaign can set a value that is not a JSON object, or proclaim a new one. */
-export function isElection({ holders: [leader] }) {
-  if (!leader) return false;
-  const { metadata, proclaimed } = leader;
-  return proclaimed || metadata === null || typeof metadata !== 'object' || Array.isArray(metadata);
-}
+export const who = ({ owner, caller }) => [h('b', foreign(owner)), caller && t` · caller ${foreign(caller)}`];
 
 export function kindsOf(lock) {
   const attempts = [...lock.holders, ...lock.queue];
   return present([
     lock.holders.some(isTake) && 'Redis',
-    isElection(lock) && 'election',
+    lock.election && 'election',
     lock.limit && 'permits',
     lock.holders[0]?.mode === 'shared' && 'shared',
     attempts.some((attempt) => attempt.session) && 'session',
@@ -129,7 +126,7 @@ function holdingWords(lock, age) {
   if (lock.limit) return `${lock.permits_out} of ${lock.limit} permits are in use`;
   if (!first) return lock.delay_ms ? 'The lock has no holder' : 'The lock is free';
   if (first.mode === 'shared') return `The lock is shared by ${count(lock.holders.length, 'reader')}`;
-  if (isElection(lock)) return t`${foreign(first.owner)} leads this election (fence ${first.fence})`;
+  if (lock.election) return t`${foreign(first.owner)} leads this election (fence ${first.fence})`;
   return t`The lock is held by ${foreign(first.owner)} (fence ${first.fence})`;
 }
 
@@ -180,6 +177,7 @@ export function eventWords(event) {
       event.waited_ms && h('span.quiet', `waited ${exactSpan(event.waited_ms)}`),
       event.held_ms && h('span.quiet', `held ${exactSpan(event.held_ms)}`),
       isExplained && endingWords(event.cause, event),
+      runWords(event),
     ]),
   ];
 }

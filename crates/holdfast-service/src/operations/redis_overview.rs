@@ -11,6 +11,8 @@ use crate::operation::{Operation, Scope};
 use crate::overview::Selection;
 use crate::service::Service;
 
+const CLIENTS_LISTED_MAX: usize = 100;
+
 impl Service {
     /// Counts the selected keys that the caller may read, and the clients and errors of all Redis ports.
     pub async fn get_redis_overview(
@@ -28,12 +30,14 @@ impl Service {
             let keys = self.overview.key_scans.shared(query, count).await?;
             let (nodes, clients) = self.redis_clients.ports(&self.replica).await;
             let restricted = !self.may(context, RequiredPermission::Prefix(Permission::Read, ""));
+            let clients = if restricted { Vec::new() } else { clients };
             Ok(RedisOverview {
                 bytes,
                 totals: totals(selection.start(), keys.totals),
                 prefixes: keys.largest.iter().map(|(prefix, sums)| totals(prefix, *sums)).collect(),
                 nodes,
-                clients: if restricted { Vec::new() } else { clients },
+                clients_total: clients.len() as u64,
+                clients: clients.into_iter().take(CLIENTS_LISTED_MAX).collect(),
                 restricted,
             })
         })

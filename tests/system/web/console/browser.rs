@@ -142,8 +142,12 @@ impl Browser {
     }
 
     pub(super) async fn become_a_phone(&self) {
-        let phone = json!({"width": 360, "height": 740, "deviceScaleFactor": 1, "mobile": false});
-        self.devtools("Emulation.setDeviceMetricsOverride", phone).await;
+        self.set_width(360).await;
+    }
+
+    pub(super) async fn set_width(&self, pixels: u32) {
+        let screen = json!({"width": pixels, "height": 740, "deviceScaleFactor": 1, "mobile": false});
+        self.devtools("Emulation.setDeviceMetricsOverride", screen).await;
     }
 
     /// Whether anything has to be scrolled sideways.

@@ -1,7 +1,7 @@
 //! The layout holds up with long captions and on a small screen.
 
 use super::browser::Browser;
-use super::three_nodes;
+use super::{attempt, hold, three_nodes};
 
 #[tokio::test]
 async fn charts_stay_aligned_and_the_outage_banner_stays_small_on_a_phone() {
@@ -19,6 +19,16 @@ async fn charts_stay_aligned_and_the_outage_banner_stays_small_on_a_phone() {
         return top(first) - top(second);
     })(document.querySelectorAll('figure'))";
     assert_eq!(page.value(offset).await, 0);
+
+    hold(&cluster.client(leader), &attempt("jobs/nightly-report", "reports-worker-7:4242")).await;
+    page.go("page=locks").await;
+    page.shows("#list", &["reports-worker-7"]).await;
+    // Below 897 pixels the rows wrap, and from 1216 pixels the prefixes are beside the list.
+    for width in [900, 1216] {
+        page.set_width(width).await;
+        let holder = page.value("document.querySelector('#list [data-label=Holder]').offsetWidth").await;
+        assert!(holder.as_u64().unwrap() >= 150 && !page.overflows().await, "{holder} of {width} pixels");
+    }
 
     page.become_a_phone().await;
     for (node, health) in cluster.others(leader).into_iter().zip(["degraded", "no leader"]) {

@@ -1,13 +1,13 @@
 //! The console on a cluster with TLS and an access policy.
 
 use bytes::Bytes;
-use holdfast_tests::{PATIENCE, Setup};
+use holdfast_tests::{Cluster, PATIENCE, Setup};
 use holdfast_tls::{Authority, Subject, Validity};
 use hyper::Method;
 use serde_json::json;
 
 use super::browser::{Browser, ENTER};
-use super::{END_HOLD, LONG_MS, three_nodes};
+use super::{END_HOLD, LONG_MS, attempt, hold, three_nodes};
 use crate::security::access::secured::{Secured, key, section};
 use crate::security::access::tokens::issuer::Issuer;
 
@@ -111,6 +111,44 @@ async fn a_new_cluster_offers_both_ways_to_sign_in_and_keeps_its_header_on_one_l
         }})"
     );
     assert_eq!(page.value(&header).await, "as olga (operate *)");
+}
+
+#[tokio::test]
+async fn a_page_that_is_not_signed_in_shows_nothing_that_it_cannot_know() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    hold(&client, &attempt("payroll", "a")).await;
+    let page = Browser::open(client.url()).await;
+    page.shows("header", &["ok", "1 of 1 reachable", "live"]).await;
+
+    let policy = json!({"text": section("olga", "admin = true\noperate = ['*']"), "replaces": 0}).to_string();
+    let bearer = format!("Bearer {}", key("olga").expose());
+    let headers = [("content-type", "application/json"), ("authorization", &bearer)];
+    client.send_with(Method::PUT, "/v1/access", &headers, policy.into(), PATIENCE).await.unwrap().ok();
+    page.shows("#sign-in", &["API key"]).await;
+    assert_eq!(
+        (page.text("#health").await, page.value("document.title").await),
+        (String::new(), json!("Holdfast"))
+    );
+
+    sign_in(&page, "olga").await;
+    page.shows_lock("payroll", &["End this hold"]).await;
+    page.activate(END_HOLD).await;
+    page.write("stuck").await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["You ended the hold"]).await;
+    page.activate("[data-action=signOut]").await;
+    page.shows("#sign-in", &["API key"]).await;
+    assert_eq!(page.value("document.body.textContent.includes('You ended')").await, false);
+    sign_in(&page, "olga").await;
+    page.shows("#detail", &["The lock is free"]).await;
+    assert!(!page.text("#detail").await.contains("You ended"));
+
+    page.activate("[data-action=signOut]").await;
+    cluster.node(1).kill();
+    page.shows("#problems", &["cannot reach", client.url(), "the cluster may still be working"]).await;
+    page.assert_no_errors().await;
 }
 
 #[tokio::test]

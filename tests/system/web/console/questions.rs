@@ -4,7 +4,7 @@ use holdfast_tests::{Client, Cluster};
 use serde_json::json;
 
 use super::browser::{Browser, ENTER, ESCAPE, TAB};
-use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, post, queue};
+use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, post, queue, stand_by};
 
 #[tokio::test]
 async fn the_console_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
@@ -121,11 +121,12 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     post(
         &client,
         "/v1/elections/dispatch/campaign",
-        json!({"owner": "a", "value": "here", "ttl_ms": LONG_MS}),
+        json!({"owner": "a", "value": {"at": "here"}, "ttl_ms": LONG_MS}),
     )
     .await;
-    queue(&client, attempt("dispatch", "b")).await;
-    page.shows_lock("dispatch", &["a leads this election", "Leader", "value \"here\"", "Candidates"]).await;
+    stand_by(&client, "dispatch", "b").await;
+    page.shows_lock("dispatch", &["a leads this election", "Leader", r#"value {"at":"here"}"#, "Candidates"])
+        .await;
 
     hold(&client, &attempt("imports", "a").permits(1, 5)).await;
     hold(&client, &attempt("imports", "b").permits(4, 5)).await;
@@ -187,7 +188,13 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.go("page=sessions").await;
     page.shows("#sessions", &["keeper", "opened or renewed", "1"]).await;
 
-    hold(&client, &attempt("crashed", "a").ttl_ms(30_000)).await;
+    hold(&client, &attempt("crashed", "dead:1").ttl_ms(30_000).max_hold_ms(LONG_MS)).await;
+    hold(&client, &attempt("before", "dead:2").ttl_ms(100)).await;
     page.shows_lock("crashed", &["overdue, not renewed for", "of 30s: the lease expires in"]).await;
+    page.go("owner=dead").await;
+    page.shows("#detail", &["crashed", "overdue"]).await;
+    page.go("page=overview").await;
+    page.shows("#attention", &["dead\tcrashed\t1 hold"]).await;
+    page.shows("#losses", &["Last to lose", "dead\tbefore\t1 lock"]).await;
     page.assert_no_errors().await;
 }

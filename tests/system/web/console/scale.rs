@@ -48,6 +48,10 @@ async fn the_console_stays_small_and_correct_with_100_000_locks() {
     page.activate("[data-action=pause]").await;
     page.shows("#events", &["acquired unseen"]).await;
 
+    page.go("page=events&find=lost/").await;
+    page.shows("#events", &["No lock events were found", "last 5,000 events, back to", "watch --since 0"])
+        .await;
+
     page.go("page=overview&range=1h").await;
     page.press("/").await;
     page.write("bulk/777").await;

@@ -2,13 +2,14 @@
 
 import { foreign, h, joined, quiet, t } from '../dom.js';
 import { address, lockLink, ownerLink } from '../links.js';
-import { countedMs, HOUR_MS, isLive, isNarrowed, state } from '../state.js';
-import { count, number, span } from '../text.js';
-import { button, countColumn, shortened, table, tile } from './controls.js';
-import { lockColumns } from './table.js';
+import { countedMs, HOUR_MS, isLive, isNarrowed, shownSearch, state } from '../state.js';
+import { count, number, span, sum } from '../text.js';
+import { button, shortened, table, tile } from './controls.js';
+import { lockColumns, matchesTable } from './table.js';
 
 export function hintsView() {
-  const { find, prefix, permissions } = state;
+  const { prefix, permissions } = state;
+  const find = shownSearch();
   const narrowing = joined(
     [prefix && t`start with ${h('b', foreign(prefix))}`, find && t`match ${h('b', foreign(find))}`],
     ' and ',
@@ -17,7 +18,10 @@ export function hintsView() {
     !permissions.read.includes('*') &&
       quiet(t`Showing only locks that you have permission to read: ${joined(permissions.read.map(foreign), ', ')}.`),
     isNarrowed() && h('p', t`Showing only locks that ${narrowing}. `, button('Show all locks', 'showAll')),
-    find && quiet(t`Press Enter to open the lock ${lockLink(find)}, or see what the owner ${ownerLink(find)} holds.`),
+    find &&
+      quiet(
+        t`Look up this exact name: the lock ${lockLink(find)}, even if it is free, or the owner ${ownerLink(find)}.`,
+      ),
   ];
 }
 
@@ -40,8 +44,8 @@ export function totalsView(overview) {
   return [
     total('Held', totals.held, held, { order: 'held' }),
     total('Waiting', totals.waiting, standby, { filter: 'waiting', order: 'waiting' }),
-    total('Stuck', totals.stuck ?? 0, 'without progress', { filter: 'stuck', order: 'contention' }, 'bad'),
-    total('Overdue', totals.overdue ?? 0, 'not renewed', { filter: 'overdue' }, 'bad'),
+    total('Stuck', totals.stuck, 'without progress', { filter: 'stuck', order: 'contention' }, 'bad'),
+    total('Overdue', totals.overdue, 'not renewed', { filter: 'overdue' }, 'bad'),
     total('Refused', totals.refused, recently, { order: 'refused' }),
     total('Lost', totals.lost, recently, { order: 'lost' }, 'warn'),
   ];
@@ -49,46 +53,81 @@ export function totalsView(overview) {
 
 /** The line in place of an empty list. It is green only if the console is live and sees all locks. */
 function calmLine({ totals, restricted, stale }) {
-  if (totals.stuck === undefined) return quiet('This node runs an older version, which does not detect stuck locks.');
   if (stale) return quiet('In the last known state, no lock was stuck and no renewal was overdue.');
   if (isNarrowed() && totals.locks === 0) return quiet('No lock matches. The other locks are not shown.');
   if (isNarrowed() || restricted) return quiet(`${count(totals.locks, 'lock')} checked: none is stuck or overdue.`);
   return h(isLive() ? 'p.good' : 'p.quiet', '✓ No lock is stuck, and no renewal is overdue.');
 }
 
-/** One row for each host whose count in `field` is above 0. */
-function hostsTable(hosts = [], field, columns) {
+/** One row for each host whose count in `field` is above 0. `isCut` means that the node has left out some of them. */
+function hostsTable(hosts, field, columns, isCut) {
   const rows = hosts.filter((host) => host[field] > 0);
   const all = (host) =>
     address({ page: 'locks', find: host.host, ...(field === 'lost' ? { order: field } : { filter: field }) });
   const locks = (host) => [
-    lockLink(host.first_lock),
+    // A node of 0.12.0, which the console can reach during an upgrade, sends only `first_lock`.
+    lockLink(host[`first_${field}_lock`] ?? host.first_lock),
     host[field] > 1 && t` and ${h('a', { href: all(host) }, 'others')}`,
   ];
   const first = [
     { title: 'Host', kind: 'first', cell: ({ host }) => h('span.name', ownerLink(host)) },
     { title: 'Locks', cell: locks },
   ];
-  return shortened(field, rows, rows.length, (shown) => table([...first, ...columns], shown, ({ host }) => host));
+  return shortened(
+    field,
+    rows,
+    rows.length,
+    (shown) => table([...first, ...columns], shown, ({ host }) => host),
+    isCut,
+  );
 }
 
 export function attentionView(overview, age) {
   const stuck = overview.contended.filter((lock) => lock.stuck);
   const columns = lockColumns(age).filter(({ order }) => order !== 'lost');
   const locks = shortened('stuck', stuck, overview.totals.stuck, (shown) => table(columns, shown, ({ name }) => name));
-  const hosts = hostsTable(overview.hosts, 'overdue', [
-    { title: 'Overdue', kind: 'span', cell: (host) => h('b.bad', count(host.overdue, 'hold')) },
-    { title: 'All free in', kind: 'span', cell: (host) => span(host.expires_in_ms - age) },
-  ]);
+  const hosts = hostsTable(
+    overview.hosts,
+    'overdue',
+    [
+      { title: 'Overdue', kind: 'span', cell: (host) => h('b.bad', count(host.overdue, 'hold')) },
+      { title: 'All free in', kind: 'span', cell: (host) => span(host.expires_in_ms - age) },
+    ],
+    overview.totals.overdue > sum(overview.hosts.map((host) => host.overdue)),
+  );
   return locks || hosts ? [locks, hosts] : calmLine(overview);
 }
 
-export function lossesView({ totals, hosts, hosts_total: total, complete, covers_ms: coversMs }, age) {
-  const last = { title: 'Last', kind: 'span', cell: (host) => `${span(host.lost_ms_ago + age, 1)} ago` };
+/** A search also finds locks that need no attention. */
+export function matchesView(overview, age) {
+  const { find, prefix } = state;
+  return (
+    isNarrowed() &&
+    overview.locks.length > 0 &&
+    h(
+      'section.card',
+      { 'aria-label': 'Matching locks' },
+      h('h2', 'Matching locks'),
+      matchesTable(overview, age, { find, prefix }),
+    )
+  );
+}
+
+/** The node remembers only the last host that lost each lock, so a host's row counts locks and not losses. */
+export function lossesView(
+  { totals, hosts, hosts_total: total, losses_total: lockTotal, complete, covers_ms: coversMs },
+  age,
+) {
+  const locks = { title: 'Last to lose', kind: 'span', cell: (host) => count(host.lost, 'lock') };
+  const last = { title: 'Latest loss', kind: 'span', cell: (host) => `${span(host.lost_ms_ago + age, 1)} ago` };
   return [
-    hostsTable(hosts, 'lost', [countColumn('Lost', 'lost'), last]),
-    totals.lost === 0 && quiet('None.'),
-    total > hosts?.length &&
+    quiet(
+      totals.lost === 0
+        ? 'None.'
+        : `${count(totals.lost, 'hold')} expired. Each lock is counted once, for the host that lost it last.`,
+    ),
+    hostsTable(hosts, 'lost', [locks, last], total > hosts.length && lockTotal > sum(hosts.map((host) => host.lost))),
+    total > hosts.length &&
       h('p.more', `${count(total - hosts.length, 'more host has', 'more hosts have')} overdue or lost holds.`),
     !complete && h('p.more.warn', `This list may be missing losses from more than ${span(coversMs)} ago.`),
   ];

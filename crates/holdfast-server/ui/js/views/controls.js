@@ -17,12 +17,14 @@ export const copyButton = (what) => button(state.copied === what ? 'Copied' : `C
 export const limited = (id, items, total, toRow) =>
   shortened(id, items, total, (shown) => h('ul.rows', shown.map(toRow)));
 
-/** Like `limited`, but `draw` renders the rows. */
-export function shortened(id, items, total, draw) {
+/** Like `limited`, but `draw` renders the rows. `isCut` means that there may be more than `total`. */
+export function shortened(id, items, total, draw, isCut = false) {
   const isExpanded = state.expanded.has(id);
   const shown = items.slice(0, isExpanded ? 2 * ROWS_MAX : ROWS);
   const toggle = button(isExpanded ? 'Show fewer' : 'Show more', 'expand', id, { 'aria-expanded': isExpanded });
-  const rest = total > shown.length && `and ${number(total - shown.length)} more `;
+  const rest =
+    (total > shown.length || isCut) &&
+    `and ${isCut ? 'at least ' : ''}${number(Math.max(1, total - shown.length))} more `;
   return (
     shown.length > 0 && h('div', { 'data-key': id }, draw(shown), h('p.more', rest, items.length > ROWS && toggle))
   );
@@ -54,7 +56,7 @@ export const countColumn = (title, field) => ({
 });
 
 export const pageButtons = (next) => [
-  state.pages.length > 0 && button('Previous page', 'previousPage'),
+  state.after && button(state.earlier.length > 0 ? 'Previous page' : 'First page', 'previousPage'),
   next && button('Next page', 'nextPage', next),
 ];
 

@@ -6,19 +6,20 @@ import { foreign, h, INVISIBLE, joined, markOf, quiet, row, t, tag } from '../do
 import { lockLink } from '../links.js';
 import { isOnStandby, isOverdue, isTake, livenessLine, renewalWords } from '../liveness.js';
 import { elapsed, hasNoLeader, mayOperate, state } from '../state.js';
-import { count, exactSpan, moment, span } from '../text.js';
+import { count, exactSpan, holdsAndWaits, moment, span } from '../text.js';
 import {
   endingWords,
-  isElection,
   kindsOf,
   optionWords,
   ownerWords,
   refusalWords,
+  runWords,
   slotWords,
   who,
   whyWords,
 } from '../words.js';
 import { button, copyButton, limited } from './controls.js';
+import { matchesTable } from './table.js';
 
 const DANGEROUS = { 'aria-haspopup': 'dialog', class: 'danger' };
 
@@ -45,7 +46,7 @@ function holderRow(lock, holder, age) {
     ),
     !isTake(holder) &&
       !['{}', 'null'].includes(metadata) &&
-      quiet(isElection(lock) ? 'value ' : 'metadata ', h('code', foreign(metadata))),
+      quiet(lock.election ? 'value ' : 'metadata ', h('code', foreign(metadata))),
     !hasNoLeader() && h('p', h('span.quiet', 'If you end this hold: '), afterHold(lock, holder, age)),
     quiet(ownerWords(holder.owner)),
   );
@@ -84,7 +85,7 @@ function redisWaiterRow(waiter, age) {
 function pastRow(hold) {
   return row(
     hold.fence,
-    h('p', who(hold), ' ', endingWords(hold.ended, hold)),
+    h('p', who(hold), ' ', endingWords(hold.ended, hold), ' ', runWords(hold)),
     quiet(
       joined([`after ${exactSpan(hold.held_ms)}`, hold.at && moment(hold.at), `fence ${hold.fence}`, slotWords(hold)]),
     ),
@@ -94,7 +95,7 @@ function pastRow(hold) {
 function lockView({ lock, history, summary }, age) {
   const refusals = summary && refusalWords(summary, age);
   const { holders, queue } = lock;
-  const [holding, waiting] = isElection(lock)
+  const [holding, waiting] = lock.election
     ? ['Leader', 'Candidates']
     : [holders.length > 1 ? 'Holders' : 'Holder', 'Waiting'];
   const overdueFirst = holders.toSorted((a, b) => isOverdue(b) - isOverdue(a));
@@ -146,10 +147,7 @@ function ownerView({ holds: all }) {
   const mayEnd = [...holds, ...waits].some(({ name }) => mayOperate(name));
   const among = state.permissions.read.includes('*') ? '' : ', among the locks that you can read';
   return [
-    h(
-      'p.why',
-      t`${foreign(owner)} has ${count(held, 'hold')} and ${count(waiting, 'wait')} in queues${among}. ${connectionWords(all)}`,
-    ),
+    h('p.why', t`${foreign(owner)} has ${holdsAndWaits(held, waiting)} in queues${among}. ${connectionWords(all)}`),
     mayEnd && h('p', button('End all holds and waits…', 'endOwner', '', DANGEROUS)),
     held > 0 && h('h3', 'Holds'),
     limited('owned', holds, held, toRow),
@@ -158,19 +156,29 @@ function ownerView({ holds: all }) {
   ];
 }
 
+export const outcomeView = () => state.outcome && h(`p.banner.${state.outcome.tone}`, foreign(state.outcome.text));
+
 export function detailView() {
   const { selected, detail, outcome } = state;
   const title = (...text) => h('h2', { id: 'detail-title' }, text);
 
+  const hasMatches = detail?.matches?.totals?.locks > 0;
   const [[kind, value]] = Object.entries(selected);
   const name = [{ session: 'Session ', owner: 'Owner ' }[kind], foreign(value)];
   return [
     h('div.title', title(name, detail?.lock && kindsOf(detail.lock)), copyButton('link')),
-    outcome && h('p.banner.good', foreign(outcome)),
+    outcomeView(),
     !detail && quiet('Loading…'),
     detail?.refusal && !outcome && h('p.banner.warn', foreign(detail.refusal)),
-    detail?.lock && lockView(detail, elapsed(detail)),
-    detail?.holds && ownerView(detail),
+    hasMatches && [
+      h(
+        'p.banner.warn',
+        t`No ${kind} with exactly this name is in use. These locks match ${foreign(detail.matches.search)}:`,
+      ),
+      matchesTable(detail.matches, elapsed(detail), { find: detail.matches.search }),
+    ],
+    detail?.lock && !hasMatches && lockView(detail, elapsed(detail)),
+    detail?.holds && !hasMatches && ownerView(detail),
     detail?.session && sessionView(detail, elapsed(detail)),
   ];
 }

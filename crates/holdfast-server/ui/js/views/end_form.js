@@ -35,7 +35,8 @@ export function renderEnding() {
   const { ending, detail } = state;
   const kind = ENDINGS[ending.kind];
   const consequences = detail && kind.consequences(ending, detail, elapsed(detail));
-  show('end-title', kind.title(ending));
+  const noun = kind.noun(ending, detail ?? {});
+  show('end-title', kind.title(ending, noun));
   show(
     'end-consequences',
     !isLive() && h('p.banner.warn', 'The console is out of date. The locks may have changed.'),
@@ -48,7 +49,8 @@ export function renderEnding() {
   );
   show('command', endingCommand());
   show('end-copy', copyButton('command'));
-  show('end-confirm', `End ${kind.noun}`);
+  show('end-confirm', `End ${noun}`);
+  byId('end-cancel').disabled = ending.isSending;
   byId('end-confirm').disabled = ending.isSending || !consequences;
   byId('by-field').hidden = Boolean(state.permissions?.caller);
 }

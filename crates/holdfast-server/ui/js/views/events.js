@@ -1,8 +1,8 @@
 // The list of recent events.
 
-import { foreign, h, quiet } from '../dom.js';
-import { EVENTS_MAX, now, state } from '../state.js';
-import { moment, span } from '../text.js';
+import { foreign, h, quiet, t } from '../dom.js';
+import { EVENTS_MAX, hasNoLeader, isEventOf, isLive, isNarrowed, now, shownSearch, state } from '../state.js';
+import { moment, number, span } from '../text.js';
 import { eventWords } from '../words.js';
 import { button, choice } from './controls.js';
 
@@ -21,9 +21,34 @@ export const eventChoicesView = () => [
 
 export const allEvents = () => [...state.events, ...state.clusterEvents];
 
+/** Says which lock events the list leaves out. `events` are those that it shows. */
+function gapLines(events) {
+  const { failure, isStreaming, lookBack } = state;
+  const why = hasNoLeader() ? 'the node has no leader' : 'the console is not connected';
+  const outage = failure && !isLive() && h('p.warn', `Events cannot be read while ${why}, so some may be missing.`);
+  if (!isStreaming && state.seq === null) return outage || quiet('Loading…');
+  if (state.eventFilter !== 'all') return outage;
+  const since = lookBack?.unixMs && t`, back to ${moment(new Date(lookBack.unixMs).toISOString())}`;
+  const extent =
+    lookBack?.events > 0
+      ? t`The console looked only at the cluster's last ${number(lookBack.events)} events${since}, and at those that followed.`
+      : 'The console could not read past events.';
+  const older = t`${h('code', 'holdfast watch --since 0')} lists all that the cluster still has.`;
+  return [
+    outage,
+    !outage &&
+      !events.some((event) => event.name) &&
+      quiet(isNarrowed() || lookBack ? 'No lock events were found.' : 'No lock events yet.'),
+    events.length >= EVENTS_MAX
+      ? quiet(t`Only the newest ${EVENTS_MAX} are shown. ${older}`)
+      : lookBack && quiet(extent, ' ', older),
+  ];
+}
+
 export function eventsView() {
+  const search = shownSearch();
   const events = (state.paused ?? allEvents()).filter(
-    (event) => state.eventFilter === 'all' || event.name === undefined,
+    (event) => event.name === undefined || (state.eventFilter === 'all' && isEventOf(event, search)),
   );
   const newest = events
     .sort((a, b) => a.at - b.at)
@@ -36,5 +61,5 @@ export function eventsView() {
       h('span.quiet', moment(new Date(event.unixMs).toISOString()), `, ${span(now() - event.at, 1)} ago`),
       h('span', eventWords(event)),
     );
-  return newest.length > 0 ? h('ul.rows', newest.map(toRow)) : quiet('No events yet.');
+  return [gapLines(newest), newest.length > 0 && h('ul.rows', newest.map(toRow))];
 }

@@ -2,7 +2,18 @@
 
 import { foreign, h, joined, t, tag } from '../dom.js';
 import { address } from '../links.js';
-import { hasNoLeader, isLive, isUnreachable, mayRead, now, PAGES, state } from '../state.js';
+import {
+  canTryAllNodes,
+  hasNoLeader,
+  isHealthKnown,
+  isLive,
+  isRejected,
+  isUnreachable,
+  mayRead,
+  now,
+  PAGES,
+  state,
+} from '../state.js';
 import { count, span } from '../text.js';
 import { button } from './controls.js';
 import { storeTag } from './redis.js';
@@ -18,14 +29,21 @@ export function navigationView() {
 
 /** A node without a leader cannot know whether the others are available. */
 export function healthWord() {
-  if (isUnreachable()) return 'unreachable';
+  if (isUnreachable() && !isRejected()) return 'unreachable';
+  if (!isHealthKnown()) return state.cluster && 'unknown';
   return hasNoLeader() ? `no leader at node ${state.cluster.node_id}` : state.cluster?.health.status;
+}
+
+function unknownWords() {
+  if (isRejected()) return 'other nodes reject this page';
+  if (!isUnreachable()) return 'checking';
+  return canTryAllNodes() ? 'no node is responding' : 'this page cannot reach the cluster';
 }
 
 export function healthView() {
   const { cluster, status } = state;
   if (!cluster) return [];
-  if (isUnreachable()) return [tag('bad', '? unknown'), h('span.details', 'no node is responding')];
+  if (!isHealthKnown()) return [tag(isUnreachable() ? 'bad' : 'warn', '? unknown'), h('span.details', unknownWords())];
   const [tone, sign] = { ok: ['good', '✓'], degraded: ['warn', '!'] }[cluster.health.status] ?? ['bad', '✕'];
   const warnings = cluster.hints?.length ?? 0;
   const reachable = cluster.members.filter((member) => member.version !== null);
@@ -37,7 +55,7 @@ export function healthView() {
   const store = storeTag();
   // The most important come first, because the header leaves out those that do not fit on its line.
   const details = joined([
-    !hasNoLeader() && `leader: node ${cluster.leader_id}`,
+    reachable.some(({ id }) => id === cluster.leader_id) && `leader: node ${cluster.leader_id}`,
     `${reachable.length} of ${cluster.members.length} reachable`,
     cluster.cluster_id && t`cluster ${foreign(cluster.cluster_id.slice(0, 8))}`,
     certificatesMs > 0 && `certificates expire in ${span(certificatesMs, 1)}`,

@@ -52,9 +52,7 @@ function vitals(report) {
   ];
 }
 
-/** Nodes older than 0.9.0 report neither the size nor the budget. */
 function tableMemory({ table_bytes: size, table_bytes_max: budget }) {
-  if (size === undefined) return false;
   if (!budget) return h('p.more', `Lock table: ${bytes(size)}, no memory budget`);
   const percent = Math.floor((size * 100) / budget);
   const isHigh = percent >= TABLE_WARNING_PERCENT;

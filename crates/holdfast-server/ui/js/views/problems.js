@@ -2,7 +2,7 @@
 
 import { Refusal } from '../api.js';
 import { foreign, h, joined, t } from '../dom.js';
-import { hasNoLeader, isUnreachable, mayRead, state } from '../state.js';
+import { canTryAllNodes, hasNoLeader, isHealthKnown, isRejected, isUnreachable, mayRead, state } from '../state.js';
 import { button } from './controls.js';
 
 const code = (text) => h('code', text);
@@ -24,7 +24,7 @@ function advice({ members }) {
     return (
       silent.length > 0 &&
       next(
-        t`${repair}. If node ${silent[0]} is permanently lost, run ${code(`holdfast cluster remove ${silent[0]}`)}${usesTls && ' with an operator certificate,'} and add a new node.`,
+        t`${repair}. If node ${silent[0]} is permanently lost, run ${code(`holdfast cluster remove ${silent[0]}`)}${usesTls && ' with an operator certificate,'} and add a new node.${silent.includes(state.homeId) && ` This page came from node ${state.homeId}, and stops working when that node is removed.`}`,
       )
     );
   }
@@ -59,18 +59,54 @@ function banner(tone, lines, whatToDo) {
   );
 }
 
-export function problemsView() {
-  const { cluster, failure, permissions } = state;
-  if (isUnreachable()) {
-    const links = state.nodes.map((node) => h('a', { href: `${node}/ui${location.hash}` }, foreign(node)));
+const consoleLinks = (nodes) =>
+  joined(
+    nodes.map((node) => h('a', { href: `${node}/ui${location.hash}` }, foreign(node))),
+    ', ',
+  );
+
+/** Nodes accept only the pages of current members. The console may have lost its connection before it saw the removal. */
+function rejectedBanner() {
+  const { cluster, homeId, rejecting } = state;
+  const isRemoved = cluster && homeId !== null && cluster.members.every(({ id }) => id !== homeId);
+  const why = isRemoved
+    ? `this page's node, node ${homeId}, has been removed from the cluster. Other nodes respond, but no longer accept this page.`
+    : "other nodes respond, but do not accept this page. That happens when this page's node has been removed from the cluster.";
+  return banner(
+    'warn',
+    [line('Console', `is out of date because ${why}`)],
+    next(t`open the console at ${consoleLinks(rejecting)}.`),
+  );
+}
+
+function unreachableBanner() {
+  const links = consoleLinks(state.nodes);
+  if (!canTryAllNodes()) {
     return banner(
       'bad',
-      [line('Console', t`is out of date because no node is responding. Retrying ${joined(links, ', ')}.`)],
-      next(
-        t`run ${statusOnNode()} on a node. If that works, check this browser's network connection. If not, start the nodes.`,
-      ),
+      [
+        line(
+          'Console',
+          t`cannot reach ${links}. This page cannot try every member, so the cluster may still be working.`,
+        ),
+      ],
+      next(t`open the console on another node, or run ${statusOnNode()} there.`),
     );
   }
+  return banner(
+    'bad',
+    [line('Console', t`is out of date because no node is responding. Retrying ${links}.`)],
+    next(
+      t`run ${statusOnNode()} on a node. If that works, check this browser's network connection. If not, start the nodes.`,
+    ),
+  );
+}
+
+export function problemsView() {
+  const { failure, permissions } = state;
+  const cluster = isHealthKnown() ? state.cluster : null;
+  if (isRejected()) return rejectedBanner();
+  if (isUnreachable()) return unreachableBanner();
   const lines = [
     ...(hasNoLeader() ? leaderlessLines(cluster) : []),
     failure instanceof Refusal && !hasNoLeader() && line('Request', foreign(failure.message)),

@@ -82,7 +82,8 @@ function keysView({ totals, prefixes }) {
   ];
 }
 
-function clientsView({ clients, restricted }) {
+/** A node of 0.12.0, which the console can reach during an upgrade, sends no total. */
+function clientsView({ clients, clients_total: total = clients.length, restricted }) {
   if (restricted) return quiet('You need permission to read all locks to see the clients.');
   const columns = [
     { title: 'Owner', cell: ({ owner }) => h('span.name', ownerLink(owner)) },
@@ -92,8 +93,7 @@ function clientsView({ clients, restricted }) {
     { ...countColumn('Subscribed', 'subscribed'), kind: 'span' },
   ];
   return (
-    shortened('clients', clients, clients.length, (shown) => table(columns, shown, ({ owner }) => owner)) ||
-    quiet('No clients.')
+    shortened('clients', clients, total, (shown) => table(columns, shown, ({ owner }) => owner)) || quiet('No clients.')
   );
 }
 

@@ -3,6 +3,7 @@
 import { h, quiet } from '../dom.js';
 import { sessionLink } from '../links.js';
 import { liveness } from '../liveness.js';
+import { state } from '../state.js';
 import { who } from '../words.js';
 import { countColumn, pageButtons, table } from './controls.js';
 
@@ -20,7 +21,9 @@ export function sessionsView({ sessions, next }, age) {
     countColumn('Waits', 'waiting'),
   ];
   return [
-    sessions.length > 0 ? table(columns, sessions, ({ id }) => id) : quiet('No sessions.'),
+    sessions.length > 0
+      ? table(columns, sessions, ({ id }) => id)
+      : quiet(state.after ? 'No sessions are left on this page. See the earlier pages.' : 'No sessions.'),
     h('p.more.buttons', pageButtons(next)),
   ];
 }

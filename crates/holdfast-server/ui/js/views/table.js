@@ -1,7 +1,7 @@
 // The table of locks, and the tree of prefixes.
 
 import { foreign, h, joined, quiet, row, tag } from '../dom.js';
-import { lockLink, ownerLink } from '../links.js';
+import { address, lockLink, ownerLink } from '../links.js';
 import { FILTERS, LIST_MAX, state } from '../state.js';
 import { number, span } from '../text.js';
 import { summaryKinds } from '../words.js';
@@ -20,12 +20,11 @@ function holderCell({ hold, holders, silent, delay_ms: delayMs, blocked_by_key: 
 const expiryCell = ({ expires_in_ms: leftMs }, age) => (leftMs === null ? 'never' : span(leftMs - age));
 const progressCell = ({ no_progress_ms: ms, stuck }) => ms >= 1000 && h(stuck ? 'b.bad' : 'span', span(ms));
 
-/** `order` is the column's order in the API. */
+/** `order` is the column's order in the API. The lock and the holder share the width that the other columns leave. */
 export const lockColumns = (age) => [
   {
     title: 'Lock',
     order: 'name',
-    kind: 'first',
     cell: (lock) => h('span.name', lockLink(lock.name), summaryKinds(lock)),
   },
   { title: 'Holder', cell: (lock) => holderCell(lock, age) },
@@ -33,8 +32,8 @@ export const lockColumns = (age) => [
   { ...countColumn('Waiting', 'waiting'), order: 'waiting' },
   { ...countColumn('Refused', 'refused'), order: 'refused' },
   { ...countColumn('Lost', 'lost'), order: 'lost' },
-  { title: 'Held for', order: 'held', kind: 'span', cell: ({ hold }) => hold && span(hold.held_ms + age) },
-  { title: 'Expires', order: 'expiry', kind: 'span', cell: ({ hold }) => hold && expiryCell(hold, age) },
+  { title: 'Held for', order: 'held', kind: 'time', cell: ({ hold }) => hold && span(hold.held_ms + age) },
+  { title: 'Expires', order: 'expiry', kind: 'time', cell: ({ hold }) => hold && expiryCell(hold, age) },
 ];
 
 function sortable(column) {
@@ -51,7 +50,17 @@ export const filtersView = () =>
 export function listView({ locks }, age) {
   return locks.length > 0
     ? table(lockColumns(age).map(sortable), locks, ({ name }) => name)
-    : quiet('No matching locks.');
+    : quiet(state.after ? 'No locks are left on this page. See the earlier pages.' : 'No matching locks.');
+}
+
+/** The first locks of an overview, and a link to the list with these choices if there are more. */
+export function matchesTable({ locks, totals }, age, choices) {
+  const all = h(
+    'a',
+    { href: address({ ...choices, page: 'locks' }) },
+    `and ${number(totals.locks - locks.length)} more`,
+  );
+  return [table(lockColumns(age), locks, ({ name }) => name), totals.locks > locks.length && h('p.more', all)];
 }
 
 export function pagesView({ totals, locks, next }) {

@@ -1,0 +1,81 @@
+//! The End forms say what will happen, and report what did.
+
+use holdfast_tests::{Cluster, PATIENCE, eventually};
+use serde_json::json;
+
+use super::browser::{Browser, ENTER, ESCAPE};
+use super::failover::members_know_each_other;
+use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, hold_many, post, queue, three_nodes};
+
+/// Delays the page's writes until `proceed()` is called.
+const DELAY_WRITES: &str = "(send => {
+    const delay = new Promise(resolve => window.proceed = resolve);
+    window.fetch = async (url, options) => (options.method === 'POST' && await delay, send(url, options));
+})(fetch)";
+
+#[tokio::test]
+async fn a_form_counts_the_waits_that_it_ends_and_always_reports_a_confirmed_request() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    let locks = json!([{"name": "a"}, {"name": "b"}]);
+    post(&client, "/v1/acquire", json!({"owner": "job", "locks": locks, "ttl_ms": LONG_MS})).await;
+    for owner in ["anonymous", "anonymous", "other", "anonymous"] {
+        queue(&client, attempt("a", owner)).await;
+    }
+    let page = Browser::open(client.url()).await;
+    page.shows_lock("a", &["4 waiting"]).await;
+    page.activate(END_WAIT).await;
+    page.shows("dialog", &["End all 3 waits of anonymous for a?", "This ends all 3 waits"]).await;
+    page.write("strangers").await;
+    page.press(ENTER).await;
+    page.shows("#detail", &["You ended 3 waits of anonymous", "1 waiting"]).await;
+
+    page.go("owner=job").await;
+    page.activate("[data-action=endOwner]").await;
+    page.shows("dialog", &["2 holds and 0 waits will end", "only after any lock-delay"]).await;
+
+    page.shows_lock("a", &["End this hold"]).await;
+    page.activate(END_HOLD).await;
+    page.shows("dialog", &["It also holds b", "lock --also stops its job and releases all of them"]).await;
+    page.value(DELAY_WRITES).await;
+    page.write("hung").await;
+    page.press(ENTER).await;
+    page.press(ESCAPE).await;
+    assert_eq!(page.count("dialog[open] #end-cancel:disabled").await, 1);
+    page.go("page=locks").await;
+    page.value("proceed()").await;
+    page.shows("#hints", &["You ended the hold with fence", "on a."]).await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn ending_all_holds_while_the_leader_fails_can_be_retried_and_spares_newer_holds() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = three_nodes().start().await;
+    members_know_each_other(&cluster).await;
+    let leader = cluster.leader().await;
+    let (client, survivor) = (cluster.client(leader), cluster.client(cluster.others(leader)[0]));
+    hold_many(&client, "bulk", 5_000).await;
+    page.visit(&format!("{}/ui#owner=anonymous", client.url())).await;
+    page.shows("header", &["3 of 3 reachable", "live"]).await;
+    page.activate("[data-action=endOwner]").await;
+    page.write("dead").await;
+    let newer = hold(&client, &attempt("newer", "anonymous")).await;
+
+    // The leader dies as soon as the first hold has ended.
+    let kill = async {
+        while client.lock("bulk/00000").await.unwrap().held_fence().is_some() {}
+        cluster.node(leader).kill();
+    };
+    tokio::time::timeout(PATIENCE, async { tokio::join!(page.press(ENTER), kill) }).await.unwrap();
+    page.shows("#end-error", &["not confirmed, but may have been applied"]).await;
+    page.shows("header", &["2 of 3 reachable", "live"]).await;
+    page.activate("#end-confirm").await;
+    page.shows("#detail", &["You ended", "may have ended more", "has 1 hold and 0 waits"]).await;
+    let fence =
+        eventually(PATIENCE, "the lock is read", async || survivor.lock("newer").await.ok()?.held_fence());
+    assert_eq!(fence.await, newer);
+    page.assert_no_errors().await;
+}

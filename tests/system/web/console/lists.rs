@@ -1,0 +1,99 @@
+//! Searches find what matches, and long lists keep their position and their counts.
+
+use holdfast_tests::{Cluster, Setup};
+use serde_json::json;
+
+use super::browser::{Browser, ENTER};
+use super::{LONG_MS, attempt, hold, hold_many, post};
+
+/// Types into the search field of a page.
+async fn type_search(page: &Browser, fragment: &str, text: &str) {
+    page.go(fragment).await;
+    page.focus("#find").await;
+    page.write(text).await;
+}
+
+#[tokio::test]
+async fn a_search_opens_an_exact_name_and_otherwise_shows_its_matches() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    for (lock, owner) in [("jobs/nightly-report", "worker-7:1"), ("my report", "jobs:1"), ("report", "b")] {
+        hold(&client, &attempt(lock, owner)).await;
+    }
+    let page = Browser::open(client.url()).await;
+    page.shows("header", &["live"]).await;
+
+    for (text, selector, shown) in [
+        ("nightly-report", "#list", "jobs/nightly-report"),
+        ("worker", "#list", "jobs/nightly-report"),
+        (" nightly ", "#list", "jobs/nightly-report"),
+        (" jobs/nightly-report ", "#detail", "held by worker-7:1"),
+        ("report", "#detail", "held by b"),
+        ("worker-7", "#detail", "worker-7 has 1 hold"),
+        // The owner with this name must not hide the lock that contains it.
+        ("jobs", "#list", "jobs/nightly-report"),
+        (" report", "#list", "my report"),
+    ] {
+        type_search(&page, "page=locks&filter=stuck", text).await;
+        page.press(ENTER).await;
+        page.shows(selector, &[shown]).await;
+    }
+    assert_eq!(page.count("#list tbody tr").await, 1, "a space counts if something matches with it");
+    for (kind, part) in [("lock", "nightly"), ("owner", "worker")] {
+        page.go(&format!("{kind}={part}")).await;
+        page.shows("#detail", &[&format!("No {kind} with exactly this name"), "jobs/nightly-report"]).await;
+    }
+
+    type_search(&page, "page=events", " nightly ").await;
+    page.shows("#hints", &["match nightly."]).await;
+    page.shows("#events", &["acquired jobs/nightly-report"]).await;
+    type_search(&page, "page=overview", "nightly").await;
+    page.shows("#matches", &["jobs/nightly-report", "worker-7:1"]).await;
+    page.activate("#totals [href*=stuck]").await;
+    page.shows("#list", &["No matching locks"]).await;
+    page.activate("[data-action=showAll]").await;
+    page.shows("#list", &["jobs/nightly-report", "my report"]).await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn long_lists_keep_their_position_and_say_what_they_leave_out() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let cluster = Setup::nodes(1).with_redis().start().await;
+    let client = cluster.client(1);
+    hold_many(&client, "bulk", 150).await;
+    let page = Browser::open(client.url()).await;
+    page.go("page=locks").await;
+    for first in ["bulk/00000", "bulk/00050"] {
+        page.shows("#list tbody tr", &[first]).await;
+        page.activate("[data-action=nextPage]").await;
+    }
+    page.shows("#list tbody tr", &["bulk/00100"]).await;
+    page.command("/refresh", json!({})).await;
+    page.shows("#list tbody tr", &["bulk/00100"]).await;
+    page.activate("#list a").await;
+    page.shows("#detail", &["bulk/00100"]).await;
+    page.command("/back", json!({})).await;
+    page.shows("#list tbody tr", &["bulk/00100"]).await;
+    page.activate("[data-action=previousPage]").await;
+    page.shows("#list tbody tr", &["bulk/00050"]).await;
+    page.activate("th [value=name]").await;
+    page.shows("#list tbody tr", &["bulk/00149"]).await;
+
+    for _ in 0..50 {
+        post(&client, "/v1/sessions", json!({"owner": "early", "ttl_ms": LONG_MS})).await;
+    }
+    let last = post(&client, "/v1/sessions", json!({"owner": "late", "ttl_ms": LONG_MS})).await;
+    page.go("page=sessions").await;
+    page.activate("#sessions [data-action=nextPage]").await;
+    page.shows("#sessions", &["late"]).await;
+    page.activate("#sessions a").await;
+    page.shows("#detail", &["late keeps"]).await;
+    let end = format!("/v1/sessions/{}/force-end", last["id"].as_str().unwrap());
+    post(&client, &end, json!({"reason": "test"})).await;
+    page.shows("#detail", &["This session has expired or was closed"]).await;
+    page.command("/back", json!({})).await;
+    page.shows("#sessions", &["No sessions are left on this page", "Previous page"]).await;
+    page.assert_no_errors().await;
+}
