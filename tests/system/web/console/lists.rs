@@ -95,5 +95,14 @@ async fn long_lists_keep_their_position_and_say_what_they_leave_out() {
     page.shows("#detail", &["This session has expired or was closed"]).await;
     page.command("/back", json!({})).await;
     page.shows("#sessions", &["No sessions are left on this page", "Previous page"]).await;
+
+    let mut connections = Vec::new();
+    for n in 0..130 {
+        let mut connection = cluster.node(1).redis().await;
+        assert_eq!(connection.pipeline(&[format!("CLIENT SETNAME web-{n}")]).await, "[OK]");
+        connections.push(connection);
+    }
+    page.go("page=redis").await;
+    page.shows("#redis", &["Clients", "and 120 more"]).await;
     page.assert_no_errors().await;
 }
