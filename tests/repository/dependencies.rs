@@ -186,7 +186,12 @@ fn public_methods(directory: &str) -> Vec<(String, String)> {
 
 #[test]
 fn every_public_operation_runs_through_the_checks() {
-    const CHECKS: [&str; 7] = [
+    const CHECKS: [&str; 10] = [
+        // `AUTH` admits the caller with its new credentials.
+        ".with_credentials(",
+        // The mirror only repeats subscriptions that the service has checked, and adds the old Redis's own check.
+        "self.upstream.admit(",
+        "self.follow(",
         // The router passes a command on to the service, or to its own checked relay.
         "self.upstream.permit(",
         "self.forward(",
