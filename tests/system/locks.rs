@@ -9,6 +9,7 @@ mod hold_options;
 mod inspect_and_force;
 mod leases;
 mod many;
+mod periods;
 mod queue_order;
 mod rust_client;
 mod sessions;

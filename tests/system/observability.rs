@@ -3,6 +3,7 @@
 mod health;
 mod logs;
 mod metrics;
+mod missing_runs;
 pub(crate) mod monitoring;
 pub(crate) mod overview;
 pub(crate) mod prometheus;

@@ -318,6 +318,19 @@ def test_once_repeats_a_failed_run_and_skips_after_a_completed_one(locks, name):
     assert 21 * HOUR < done.value.next_in <= 21.6 * HOUR
 
 
+def test_a_period_begins_with_its_first_call_although_that_attempt_fails(locks, name):
+    eventually(lambda: locks.cluster().get("cluster_version", 9) >= 9)
+    lock = locks.lock(name, once=HOUR)
+    failing = lock.acquire()
+    eventually(lambda: locks.get(name).holders[0].held_ms > 1000)
+    failing.release()
+    lock.acquire().release(done=True)
+    with pytest.raises(holdfast.AlreadyDone) as done:
+        lock.acquire()
+    assert done.value.next_in < 0.9 * HOUR - 0.9
+    eventually(lambda: [it.done for it in locks.history(name).endings] == [True, False])
+
+
 def test_a_slow_run_dismisses_the_waiters_of_its_period(locks, name, threads):
     early_token = secrets.token_hex(16)
     early = locks.lock(name, once=HOUR, wait=None, token=early_token)

@@ -105,6 +105,8 @@ pub struct Acquisition {
     pub share: Share,
     /// Delay, minimum and maximum hold, period.
     pub options: HoldOptions,
+    /// How long ago the client's call began, from the header `Holdfast-Elapsed-Ms`.
+    pub elapsed_ms: Option<u64>,
 }
 
 impl Validate for AcquireRequest {
@@ -120,6 +122,7 @@ impl Validate for AcquireRequest {
             ttl: self.ttl()?,
             share: self.share()?,
             options: self.options()?,
+            elapsed_ms: None,
         })
     }
 }

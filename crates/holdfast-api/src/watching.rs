@@ -55,6 +55,10 @@ pub struct LockEvent {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(nullable = false))]
     pub held_ms: Option<u64>,
+    /// For a `once` hold that has ended: whether it completed its run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
+    pub done: Option<bool>,
     /// The holder's metadata, in `acquired` and `changed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Value>, nullable = false))]
@@ -108,6 +112,10 @@ pub struct PastHold {
     pub held_ms: u64,
     /// How it ended.
     pub ended: String,
+    /// For a `once` hold: whether it completed its run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(nullable = false))]
+    pub done: Option<bool>,
     /// The operator who ended it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(nullable = false))]

@@ -32,7 +32,7 @@ mod views;
 
 pub use activity::by_lock::LOCKS_COUNTED_MAX;
 pub use activity::series::{Counts, Durations, HOUR_MS, MINUTE_MS, STEP_MS};
-pub use commands::op::{Acquire, AcquireMany, AcquireWithOptions, Batch, Op, RefusalReport, Run, SessionRef};
+pub use commands::op::{Acquire, AcquireMany, AcquireWithOptions, Batch, Op, RefusalReport, SessionRef};
 pub use commands::outcome::{
     CommandOutput, Grant, HolderSummary, ManyGrant, Outcome, Rejection, SessionGrant,
 };
@@ -44,6 +44,7 @@ pub use events::event::{Change, Event, EventKind, Intervention};
 pub use events::history::{EVENTS_KEPT, EventHistory};
 pub use format::log_entry::{BatchEncoder, DecodeError, EncodedOp};
 pub use format::snapshot::{SnapshotError, SnapshotReader, SnapshotView};
+pub use locks::cooldown::PeriodStart;
 pub use locks::lock::QUEUE_LEN_MAX;
 pub use locks::presence::NODE_HEARTBEAT_MS;
 pub use locks::tombstone::TOMBSTONE_TTL_MS;
@@ -68,6 +69,7 @@ pub use values::lock_list::{AttemptRef, Item, LockList, LockListError, MANY_MAX,
 pub use values::memory::{Growth, TableMemory, format_bytes};
 pub use values::owner::Owner;
 pub use values::prefixes::{OwnedPrefixes, Ownership, Prefix, Prefixes, PrefixesError};
+pub use values::run::Run;
 pub use values::share::{LIMIT_MAX, Limit, Permits, PermitsError, Share};
 pub use values::slots::Slots;
 pub use values::text::{LockName, Metadata, NameError, Reason};

@@ -9,6 +9,7 @@ pub(crate) mod lock;
 pub(crate) mod many;
 pub(crate) mod memory;
 pub(crate) mod origins;
+pub(crate) mod periods;
 pub(crate) mod pools;
 pub(crate) mod presence;
 pub(crate) mod tombstone;

@@ -17,6 +17,7 @@ use crate::locks::hold::Hold;
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLockIndex;
 use crate::locks::memory::RecordBytes;
+use crate::locks::periods::Periods;
 use crate::locks::pools::Pools;
 use crate::locks::presence::Nodes;
 use crate::locks::tombstone::Tombstones;
@@ -50,6 +51,7 @@ pub struct LockTable {
     pub(crate) many: MultiLockIndex,
     pub(crate) tombstones: Tombstones,
     pub(crate) dismissals: Dismissals,
+    pub(crate) periods: Periods,
     pub(crate) sessions: Sessions,
     pub(crate) keys: KeySpace,
     pub(crate) callers: Callers,

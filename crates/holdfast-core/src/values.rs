@@ -9,6 +9,7 @@ pub(crate) mod memory;
 pub(crate) mod owner;
 pub(crate) mod owner_pool;
 pub(crate) mod prefixes;
+pub(crate) mod run;
 pub(crate) mod share;
 pub(crate) mod slots;
 pub(crate) mod text;

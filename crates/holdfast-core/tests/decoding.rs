@@ -162,6 +162,11 @@ fn one_of_each() -> Vec<Op> {
         Op::Campaign(exclusive("job", 62)),
         Op::ReleaseDone { lock: LockName::new("job").unwrap(), key: AttemptKey([61; 16]) },
         Op::Campaign(exclusive("db", 63)),
+        Op::RaiseVersion { to: ClusterVersion::NINTH },
+        Op::SetEpoch { unix_ms: 1 },
+        Op::AcquireRun(exclusive("timed", 71), 0),
+        Op::AcquireRun(exclusive("timed", 72), u64::MAX),
+        Op::ReleaseDone { lock: LockName::new("timed").unwrap(), key: AttemptKey([71; 16]) },
     ]
 }
 

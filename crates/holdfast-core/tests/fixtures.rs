@@ -13,8 +13,8 @@ use holdfast_core::{
     AccessText, Acquire, AcquireMany, AcquireWithOptions, AttemptKey, AttemptRef, AttemptState, Batch,
     BatchEncoder, Caller, CallerName, ClusterId, ClusterTime, ClusterVersion, CommandOutput, EncodedOp,
     Fence, HoldOptions, Intervention, Item, LockList, LockName, LockTable, Metadata, Op, Origin, Owner,
-    Ownership, Permits, Prefix, Prefixes, Quota, Reason, RefusalReport, Rejection, SessionId, SessionKey,
-    SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
+    Ownership, PeriodStart, Permits, Prefix, Prefixes, Quota, Reason, RefusalReport, Rejection, SessionId,
+    SessionKey, SessionRef, Share, SnapshotError, SnapshotReader, StorageId, Ttl, Usage, Wait,
 };
 
 const LOG: &[u8] = include_bytes!("fixtures/format-1.log");
@@ -315,7 +315,7 @@ fn meaning(table: &LockTable) -> String {
             AttemptState::Unknown => "is unknown".to_owned(),
         };
         writeln!(text, "the attempt of {owner} at {lock} {attempt_state}").unwrap();
-        if let Some(done) = table.already_done(&lock) {
+        if let Some(done) = table.dismissal(&lock, &AttemptKey([0; 16]), PeriodStart::Grant) {
             writeln!(text, "  {done}").unwrap();
         }
     }
@@ -569,7 +569,7 @@ fn a_cleared_run_matches_its_fixtures_and_stays_cleared() {
     reader.push(snapshot).unwrap();
     for table in [replayed, reader.finish().unwrap()] {
         assert_eq!(snapshot_of(&table), snapshot);
-        assert_eq!(table.already_done(&LockName::new("once").unwrap()), None);
+        assert_eq!(table.done_run(&LockName::new("once").unwrap(), table.now()), None);
     }
 }
 
@@ -615,7 +615,68 @@ fn dismissals_and_campaigns_match_their_fixtures_and_keep_their_meaning() {
     reader.push(snapshot).unwrap();
     for table in [replayed, reader.finish().unwrap()] {
         assert_eq!(snapshot_of(&table), snapshot);
-        let dismissal = table.dismissal(&LockName::new("job").unwrap(), &AttemptKey([2; 16]));
+        let dismissal =
+            table.dismissal(&LockName::new("job").unwrap(), &AttemptKey([2; 16]), PeriodStart::Grant);
         assert!(matches!(dismissal, Some(Rejection::AlreadyDone { fence: Fence(1), next_in_ms: 0, .. })));
+    }
+}
+
+/// Covers version 9. Host 1 fails at `job`. Host 2 takes over, dismisses host 3, and is still in its minimum hold. Host 4 fails at
+/// `other`.
+fn history_9() -> [Batch; 2] {
+    let name = |lock: &str| LockName::new(lock).unwrap();
+    let run = |lock: &str, n: u8, min_hold_ms| {
+        let acquire = Acquire {
+            lock: name(lock),
+            key: AttemptKey([n; 16]),
+            owner: Owner::new(&format!("host-{n}")).unwrap(),
+            ttl: Ttl::default(),
+            wait: Wait::from_ms(9_000).unwrap(),
+            metadata: Metadata::NONE,
+            origin: Origin { node: 1, boot: 1, call: n.into() },
+        };
+        let options = HoldOptions::new(0, min_hold_ms, None, Some(1_000)).unwrap();
+        Op::AcquireRun(
+            Box::new(AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options }),
+            n.into(),
+        )
+    };
+    let start = [Op::RaiseVersion { to: ClusterVersion::NINTH }, Op::SetEpoch { unix_ms: 1_800_000_000_000 }];
+    let runs = [run("job", 1, 0), run("job", 2, 5_000), run("job", 3, 0), run("other", 4, 0)];
+    let fail = |lock, n| Op::Release { lock: name(lock), key: AttemptKey([n; 16]) };
+    let complete = Op::ReleaseDone { lock: name("job"), key: AttemptKey([2; 16]) };
+    [
+        Batch { now: ClusterTime(10), ops: start.into_iter().chain(runs).collect() },
+        Batch {
+            now: ClusterTime(500),
+            ops: vec![fail("job", 1), complete, fail("other", 4), run("job", 3, 0)],
+        },
+    ]
+}
+
+#[test]
+fn call_times_match_their_fixtures_and_keep_their_meaning() {
+    let log = include_bytes!("fixtures/format-9.log");
+    let snapshot = include_bytes!("fixtures/format-9.snapshot");
+    let mut replayed = LockTable::default();
+    let outcomes = history_9().map(|batch| replayed.apply(&batch).outcomes);
+    assert_eq!(written(&history_9()), log);
+    assert_eq!(read(log), history_9());
+    assert_eq!(postcard::to_stdvec(&outcomes).unwrap(), include_bytes!("fixtures/format-9.outcomes"));
+    let mut reader = SnapshotReader::default();
+    reader.push(snapshot).unwrap();
+    let job = LockName::new("job").unwrap();
+    for table in [replayed, reader.finish().unwrap()] {
+        assert_eq!(snapshot_of(&table), snapshot);
+        // The period began with the first call, at 9 ms.
+        assert_eq!(table.done_run(&job, table.now()).unwrap().next_in_ms, 509);
+        let dismissal = table.dismissal(&job, &AttemptKey([3; 16]), PeriodStart::FirstCall);
+        assert!(matches!(dismissal, Some(Rejection::AlreadyDone { next_in_ms: 509, .. })));
+        assert_eq!(
+            table.incomplete_runs("", None).map(|(lock, ..)| lock.as_str()).collect::<Vec<_>>(),
+            ["other"]
+        );
+        let runs: Vec<_> = table.event_history().of_lock(&job).filter_map(|event| event.run).collect();
+        assert_eq!(runs, [holdfast_core::Run::Incomplete]);
     }
 }

@@ -223,6 +223,26 @@ fn completed_runs_are_counted() {
 }
 
 #[test]
+fn call_times_and_the_records_of_slow_and_incomplete_runs_are_counted() {
+    let start = |table: &mut LockTable, number, period_ms| {
+        let options = HoldOptions::new(0, 0, None, Some(period_ms)).unwrap();
+        let Op::AcquireWithOptions(attempt) = with_options(attempt(number), options) else { unreachable!() };
+        apply(table, Op::SetEpoch { unix_ms: 0 });
+        apply(table, Op::AcquireRun(attempt, 0));
+    };
+    check(|table, number| start(table, number, 1));
+    check(|table, number| {
+        start(table, number, 1);
+        advance(table, 1);
+        apply(table, Op::ReleaseDone { lock: name(number), key: key(number) });
+    });
+    check(|table, number| {
+        start(table, number, 1);
+        apply(table, Op::Release { lock: name(number), key: key(number) });
+    });
+}
+
+#[test]
 fn lock_delays_are_counted() {
     // The statistics remember the locks that expired last, so both tables end with the same expiries.
     let with_delay = |table: &mut LockTable, number, delay_ms| {

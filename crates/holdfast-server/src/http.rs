@@ -26,7 +26,7 @@ pub(crate) use self::connection::Http;
 pub(crate) use self::connection::HttpConnection;
 pub(crate) use self::credentials::Schemes;
 pub(crate) use self::error::{ApiError, ApiResult, PROBLEM_JSON, RETRY_AFTER_MAX_S};
-pub(crate) use self::extract::{Id, Name, Query, Selected};
+pub(crate) use self::extract::{Elapsed, Id, Name, Query, Selected};
 pub(crate) use self::middleware::RouteLayer;
 pub(crate) use self::origin::{PageHosts, is_from_browser};
 pub(crate) use self::request_id::REQUEST_ID_LEN_MAX;

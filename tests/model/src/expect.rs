@@ -49,7 +49,7 @@ fn requests(op: &Op, name: &LockName) -> bool {
         Op::Acquire(acquire) | Op::AcquireShare(acquire, _) | Op::AcquireInSession(acquire, ..) => {
             acquire.lock == *name
         }
-        Op::AcquireWithOptions(attempt) => attempt.acquire.lock == *name,
+        Op::AcquireWithOptions(attempt) | Op::AcquireRun(attempt, _) => attempt.acquire.lock == *name,
         Op::AcquireMany(acquire) => acquire.items.iter().any(|item| item.part.lock == *name),
         _ => false,
     }

@@ -7,6 +7,7 @@ mod elections;
 pub(crate) mod keys;
 mod many;
 mod options;
+pub(crate) mod periods;
 mod prefixes;
 mod queue;
 mod release;
@@ -28,6 +29,7 @@ use holdfast_core::{
 
 use crate::rules::keys::StoredKey;
 use crate::rules::options::{Delay, Dismissal, Done};
+use crate::rules::periods::{Call, Incomplete, Period};
 use crate::rules::sessions::Session;
 use crate::rules::transactions::Transactions;
 use crate::rules::unix_time::UnixTime;
@@ -50,6 +52,8 @@ pub(crate) struct Hold {
     pub(crate) unclaimed_wait: Option<(u64, u64)>,
     /// Released before its minimum hold.
     pub(crate) is_releasing: bool,
+    pub(crate) has_completed: bool,
+    pub(crate) period: Option<Period>,
     pub(crate) slots: Slots,
 }
 
@@ -74,6 +78,8 @@ pub(crate) struct Attempt {
     pub(crate) options: HoldOptions,
     /// Whether any of its requests was a campaign.
     pub(crate) is_campaign: bool,
+    /// The call time of its first request.
+    pub(crate) call: Option<Call>,
     /// The requests through which its client may be connected. A waiter keeps all of them. A holder keeps the one that
     /// received the grant, or none if several may have.
     pub(crate) origins: Vec<Origin>,
@@ -111,6 +117,9 @@ pub struct Model {
     pub(crate) ends_of_many: Vec<(AttemptKey, Cause, Option<Fence>, u64)>,
     pub(crate) delays: Vec<Delay>,
     pub(crate) done: Vec<Done>,
+    /// The completed runs that requests with a call time see for a while, although the lock may have forgotten them.
+    slow: Vec<Done>,
+    incomplete: Vec<Incomplete>,
     dismissals: Vec<Dismissal>,
     pub(crate) keys: BTreeMap<Key, StoredKey>,
     pub(crate) transactions: Transactions,
@@ -150,14 +159,14 @@ impl Model {
     pub(crate) fn run(&mut self, op: &Op) -> Outcome {
         match op {
             Op::Acquire(attempt) => {
-                self.acquire(attempt, Share::Exclusive, None, HoldOptions::default(), false)
+                self.acquire(attempt, Share::Exclusive, None, HoldOptions::default(), false, None)
             }
             Op::AcquireShare(attempt, share) => {
-                self.acquire(attempt, *share, None, HoldOptions::default(), false)
+                self.acquire(attempt, *share, None, HoldOptions::default(), false, None)
             }
             Op::AcquireInSession(attempt, share, session) => {
                 self.check_session(session)?;
-                self.acquire(attempt, *share, Some(session.id), HoldOptions::default(), false)
+                self.acquire(attempt, *share, Some(session.id), HoldOptions::default(), false, None)
             }
             Op::OpenSession { key, owner, ttl } => self.open_session(*key, owner, *ttl),
             Op::RenewSession(session) => self.renew_session(session),
@@ -203,10 +212,21 @@ impl Model {
                 self.set_prefixes(*replaces, prefixes, *fences_above)
             }
             Op::AsCaller { caller, op } => self.run_as(caller, op),
-            Op::AcquireWithOptions(new) | Op::Campaign(new) => {
+            Op::AcquireWithOptions(new) | Op::Campaign(new) | Op::AcquireRun(new, _) => {
+                let call = match op {
+                    Op::AcquireRun(_, elapsed_ms) => new.options.period_ms().and(self.call_of(*elapsed_ms)),
+                    _ => None,
+                };
                 new.session.map_or(Ok(()), |session| self.check_session(&session))?;
                 let session = new.session.map(|session| session.id);
-                self.acquire(&new.acquire, new.share, session, new.options, matches!(op, Op::Campaign(_)))
+                self.acquire(
+                    &new.acquire,
+                    new.share,
+                    session,
+                    new.options,
+                    matches!(op, Op::Campaign(_)),
+                    call,
+                )
             }
             Op::ReleaseDone { key, .. } => self.release(key, true),
             Op::ClearRun { lock, fence } => Ok(self.clear_run(lock, *fence)),
@@ -277,8 +297,10 @@ impl Model {
             State::Holds(hold) if !matches!(what, EventKind::Left(_)) => hold.slots.clone(),
             _ => Slots::NONE,
         };
+        let is_end = matches!(what, EventKind::Ended { cause, .. } if cause != Cause::Unclaimed);
+        let run = is_end.then(|| self.end_run(at)).flatten();
         let event =
-            Event { seq: self.seq, at: at_ms, lock, owner, key, origin, share, what, by: None, slots };
+            Event { seq: self.seq, at: at_ms, lock, owner, key, origin, share, what, by: None, slots, run };
         self.record(event);
     }
 

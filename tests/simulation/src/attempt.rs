@@ -18,6 +18,7 @@ pub(super) fn attempt_of(attempt: u8, ttl_ms: u64, wait_ms: u64) -> Attempt {
         caller: None,
         share: holdfast_core::Share::Exclusive,
         options: holdfast_core::HoldOptions::default(),
+        elapsed_ms: None,
         kind: holdfast_core::WaitKind::Lock,
     }
 }

@@ -61,6 +61,8 @@ struct AttemptSpec {
     session: Option<SessionRef>,
     options: HoldOptions,
     kind: WaitKind,
+    /// When the client's call began, in simulated time.
+    called_at: u64,
     /// The candidate's value in an election.
     value: Option<u16>,
 }
@@ -87,6 +89,7 @@ impl AttemptSpec {
             session: None,
             options: HoldOptions::default(),
             kind: WaitKind::Lock,
+            called_at: executor::now(),
             value: None,
         }
     }
@@ -123,6 +126,11 @@ impl AttemptSpec {
         if completes { Run::Done } else { Run::Incomplete }
     }
 
+    /// Three of four clients say how long ago their call began.
+    fn elapsed_ms(&self) -> Option<u64> {
+        (self.attempt.0[1] % 4 != 1).then(|| (executor::now() - self.called_at) / executor::MS)
+    }
+
     fn attempt(&self) -> Attempt {
         Attempt {
             lock: self.name(),
@@ -135,6 +143,7 @@ impl AttemptSpec {
             share: self.share,
             options: self.options,
             kind: self.kind,
+            elapsed_ms: self.elapsed_ms(),
             caller: self.caller(),
         }
     }
@@ -260,7 +269,19 @@ impl Client {
             }
         };
         let (session, options) = (None, HoldOptions::default());
-        AttemptSpec { lock, attempt, labelled, ttl_ms, wait_ms, share, session, options, kind, value }
+        AttemptSpec {
+            lock,
+            attempt,
+            labelled,
+            ttl_ms,
+            wait_ms,
+            share,
+            session,
+            options,
+            kind,
+            called_at: executor::now(),
+            value,
+        }
     }
 
     /// Runs `ask` on the request's node and delivers the response.

@@ -295,6 +295,7 @@ impl World {
                     ClusterVersion::FIFTH,
                     ClusterVersion::SIXTH,
                     ClusterVersion::SEVENTH,
+                    ClusterVersion::EIGHTH,
                 ];
                 let newest = released[(at / MS) as usize % released.len()];
                 VersionRange { newest, ..VersionRange::SUPPORTED }

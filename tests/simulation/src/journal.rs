@@ -256,6 +256,7 @@ fn show_op(op: &Op) -> String {
         | Op::Unreserve(_)
         | Op::AcquireWithOptions(_)
         | Op::Campaign(_)
+        | Op::AcquireRun(..)
         | Op::ReleaseDone { .. }
         | Op::RaiseVersion { .. } => format!("{op:?}"),
     }

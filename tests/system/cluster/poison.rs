@@ -38,6 +38,7 @@ async fn hold(replica: &NodeReplica, lock: &LockName, key: AttemptKey) {
         session: None,
         share: Share::Exclusive,
         options: Default::default(),
+        elapsed_ms: None,
         kind: Default::default(),
         caller: None,
     };

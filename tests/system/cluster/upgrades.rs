@@ -20,9 +20,9 @@ use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
 use crate::security::tls::{Certs, https, shows};
 
-const LATEST_RELEASE: &str = "holdfast-5b0fbac";
+const LATEST_RELEASE: &str = "holdfast-b8cc6ed";
 /// The newest cluster version that it supports.
-const LATEST_RELEASE_VERSION: u64 = 7;
+const LATEST_RELEASE_VERSION: u64 = 8;
 
 /// Clients of the library that lock and unlock until they are told to stop, and one that holds a lock all the time.
 struct Load {
@@ -170,6 +170,12 @@ async fn a_rolling_upgrade_from_version_7_of_release_0_10_fails_no_call_under_lo
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_7_of_release_0_11_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-5b0fbac", 7).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_rolling_upgrade_from_the_latest_release_fails_no_call_under_load() {
     rolling_upgrade(LATEST_RELEASE, LATEST_RELEASE_VERSION).await;
 }
@@ -212,7 +218,7 @@ async fn a_capped_cluster_is_fully_upgraded_and_downgraded_under_load() {
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_waiting_campaign_and_a_slow_run_get_the_new_rules_after_an_upgrade() {
     let cluster = Setup::nodes(3).make();
-    cluster.nodes().iter().for_each(|node| node.start_with(&released_program(LATEST_RELEASE)));
+    cluster.nodes().iter().for_each(|node| node.start_with(&released_program("holdfast-5b0fbac")));
     cluster.ready().await;
     let attempt = |name: &str, owner: &str| Attempt::at(name).owner(owner).ttl_ms(600_000).wait_ms(600_000);
     let send = |id, path: &'static str, attempt: &Attempt| {
@@ -268,6 +274,39 @@ async fn a_waiting_campaign_and_a_slow_run_get_the_new_rules_after_an_upgrade() 
     for told in [standing_by, send(3, job, &standby)] {
         let told = told.await.unwrap().unwrap();
         assert_eq!((told.code(), told.body["fence"].as_u64()), ("already_done", Some(fence)));
+    }
+    cluster.equal_digests(&cluster.ids()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn standbys_that_wait_through_an_upgrade_do_not_repeat_the_run() {
+    let cluster = Setup::nodes(3).make();
+    cluster.nodes().iter().for_each(|node| node.start_with(&released_program("holdfast-b8cc6ed")));
+    cluster.ready().await;
+    let urls: Vec<_> = cluster.nodes().iter().map(|node| node.client().url().to_owned()).collect();
+    let client = || Client::builder().endpoints(urls.clone()).build().unwrap();
+    let job = || client().lock("job").ttl(PATIENCE * 4).once(Duration::from_secs(3_600)).wait_forever();
+    let standby =
+        |request: holdfast_client::LockRequest| tokio::spawn(async move { request.acquire().await });
+    let has_waiters = async |count: u64| {
+        let is_queued =
+            async || (cluster.client(1).lock("job").await.ok()?.body["queue_length"] == count).then_some(());
+        eventually(PATIENCE, "the standbys are queued", is_queued).await;
+    };
+    let mut run = job().acquire().await.unwrap();
+    let mut standbys = vec![standby(job()), standby(job())];
+    has_waiters(2).await;
+
+    for node in cluster.nodes() {
+        restart(node, &holdfast()).await;
+    }
+    all_are_at(&cluster, newest_version(&cluster, 1).await).await;
+    standbys.push(standby(job()));
+    has_waiters(3).await;
+    run.release_done().await.unwrap();
+    for standby in standbys {
+        assert!(matches!(standby.await.unwrap(), Err(holdfast_client::AcquireError::AlreadyDone(_))));
     }
     cluster.equal_digests(&cluster.ids()).await;
 }

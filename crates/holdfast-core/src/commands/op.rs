@@ -246,6 +246,8 @@ pub enum Op {
     },
     /// Like [`Op::AcquireWithOptions`], for the leadership of an election. Deadlock detection ignores its wait.
     Campaign(Box<AcquireWithOptions>),
+    /// Like [`Op::AcquireWithOptions`], for a `once` request whose call began this many milliseconds ago.
+    AcquireRun(Box<AcquireWithOptions>, u64),
 }
 
 /// The refusals that a node has answered from its own state since its last report.
@@ -378,6 +380,7 @@ impl Op {
             Self::NoteReach(_) => ClusterVersion::MIGRATION_RECORDS,
             Self::ClearRun { .. } => ClusterVersion::CLEAR_RUN,
             Self::Campaign(_) => ClusterVersion::CAMPAIGNS,
+            Self::AcquireRun(..) => ClusterVersion::CALL_TIMES,
         }
     }
 
@@ -411,7 +414,9 @@ impl Op {
             Self::Acquire(acquire) | Self::AcquireShare(acquire, _) | Self::AcquireInSession(acquire, ..) => {
                 Some(acquire)
             }
-            Self::AcquireWithOptions(attempt) | Self::Campaign(attempt) => Some(&attempt.acquire),
+            Self::AcquireWithOptions(attempt) | Self::Campaign(attempt) | Self::AcquireRun(attempt, _) => {
+                Some(&attempt.acquire)
+            }
             _ => None,
         }
     }
@@ -422,7 +427,9 @@ impl Op {
             Self::Acquire(acquire) | Self::AcquireShare(acquire, _) | Self::AcquireInSession(acquire, ..) => {
                 Some(&mut acquire.owner)
             }
-            Self::AcquireWithOptions(attempt) | Self::Campaign(attempt) => Some(&mut attempt.acquire.owner),
+            Self::AcquireWithOptions(attempt) | Self::Campaign(attempt) | Self::AcquireRun(attempt, _) => {
+                Some(&mut attempt.acquire.owner)
+            }
             Self::AcquireMany(AcquireMany { owner, .. }) | Self::OpenSession { owner, .. } => Some(owner),
             Self::Transact(transaction) | Self::TransactWithQuota { transaction, .. } => {
                 Some(&mut transaction.author.owner)
@@ -430,15 +437,6 @@ impl Op {
             _ => None,
         }
     }
-}
-
-/// Whether a releasing holder has completed its run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Run {
-    /// The run may be incomplete, so another attempt may repeat it.
-    Incomplete,
-    /// The run completed.
-    Done,
 }
 
 /// Encodes the command inside [`Op::AsCaller`] as a byte string, so that decoding can refuse nesting before it recurses.

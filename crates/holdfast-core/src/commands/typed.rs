@@ -4,7 +4,7 @@
 
 #![allow(missing_docs, reason = "the fields are described at the variants of `Op`")]
 
-use crate::commands::op::{Op, RefusalReport, Run, SessionRef};
+use crate::commands::op::{Op, RefusalReport, SessionRef};
 use crate::commands::outcome::{CommandOutput, Grant, ManyGrant, Rejection, SessionGrant};
 use crate::events::event::Intervention;
 use crate::time::units::Ttl;
@@ -14,6 +14,7 @@ use crate::values::ids::{AttemptKey, Fence, SessionId, SessionKey};
 use crate::values::lock_list::{AttemptRef, LockList};
 use crate::values::owner::Owner;
 use crate::values::prefixes::Prefixes;
+use crate::values::run::Run;
 use crate::values::share::Limit;
 use crate::values::text::{LockName, Metadata};
 

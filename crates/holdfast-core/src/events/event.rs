@@ -8,6 +8,7 @@ use crate::events::cause::Cause;
 use crate::time::units::{ClusterTime, Ttl};
 use crate::values::ids::{AttemptKey, Fence, Origin};
 use crate::values::owner::Owner;
+use crate::values::run::Run;
 use crate::values::share::Share;
 use crate::values::slots::Slots;
 use crate::values::text::{LockName, Metadata, Reason};
@@ -36,6 +37,9 @@ pub struct Event {
     /// The slots of the hold. Snapshots encode them separately from the event.
     #[serde(skip)]
     pub slots: Slots,
+    /// Whether a `once` hold that has ended completed its run. Snapshots encode it separately from the event.
+    #[serde(skip)]
+    pub run: Option<Run>,
 }
 
 impl Event {

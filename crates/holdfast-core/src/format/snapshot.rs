@@ -25,9 +25,11 @@ pub use self::reader::SnapshotReader;
 use crate::activity::recent::Activity;
 use crate::events::event::Event;
 use crate::keys::space::{Entries, KeyState};
+use crate::locks::cooldown::Done;
 use crate::locks::dismissals::{DismissedAttempt, DismissingRun};
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLock;
+use crate::locks::periods::{IncompleteRun, TimedAttempt};
 use crate::locks::presence::Nodes;
 use crate::locks::tombstone::Tombstone;
 use crate::planted::{Bug, planted};
@@ -43,6 +45,7 @@ use crate::values::access::AccessPolicy;
 use crate::values::caller::CallerName;
 use crate::values::ids::{AttemptKey, ClusterId, Fence, SessionId, Ticket};
 use crate::values::prefixes::OwnedPrefixes;
+use crate::values::run::Run;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
 use crate::values::version::{ClusterVersion, VersionRange};
@@ -98,19 +101,50 @@ enum Record {
     DismissingRun(Fence, DismissingRun),
     /// From version 8, replaces `Lock` and `LockWithSlots` if some of the lock's waits are campaigns. Lists their tickets.
     LockWithCampaigns(LockName, Arc<Lock>, Vec<Slots>, Vec<Ticket>),
+    /// From version 9, replaces the other lock records if the lock's completed run has a call time. Ends with the time that it covers.
+    LockWithTimedRun(LockName, Arc<Lock>, Vec<Slots>, Vec<Ticket>, u64),
+    /// From version 9, replaces `DismissingRun` if the run has a call time.
+    TimedDismissingRun(Fence, DismissingRun, u64),
+    /// From version 9, replaces the other event records for the end of a `once` hold.
+    EventWithRun(Event, Slots, Run),
+    /// From version 9 on.
+    TimedAttempt(Ticket, TimedAttempt),
+    /// From version 9 on.
+    CompletedHold(Ticket, ()),
+    /// From version 9 on.
+    IncompleteRun(LockName, IncompleteRun),
+    /// From version 9 on.
+    SlowRun(LockName, Done, Option<u64>),
 }
 
 impl Record {
     fn of_lock(name: LockName, lock: Arc<Lock>) -> Self {
         let campaigns = lock.campaigns();
-        if campaigns.is_empty() && lock.holders.iter().all(|hold| hold.extras.slots.is_empty()) {
+        let covers_unix_ms = lock.done().and_then(|done| done.covers_unix_ms);
+        if covers_unix_ms.is_none()
+            && campaigns.is_empty()
+            && lock.holders.iter().all(|hold| hold.extras.slots.is_empty())
+        {
             return Self::Lock(name, lock);
         }
         let slots = lock.holders.iter().map(|hold| hold.extras.slots.clone()).collect();
-        if campaigns.is_empty() {
-            return Self::LockWithSlots(name, lock, slots);
+        match covers_unix_ms {
+            Some(covers_unix_ms) => Self::LockWithTimedRun(name, lock, slots, campaigns, covers_unix_ms),
+            None if campaigns.is_empty() => Self::LockWithSlots(name, lock, slots),
+            None => Self::LockWithCampaigns(name, lock, slots, campaigns),
         }
-        Self::LockWithCampaigns(name, lock, slots, campaigns)
+    }
+
+    fn of_dismissing_run(fence: Fence, run: DismissingRun) -> Self {
+        match run.done.covers_unix_ms {
+            Some(covers_unix_ms) => Self::TimedDismissingRun(fence, run, covers_unix_ms),
+            None => Self::DismissingRun(fence, run),
+        }
+    }
+
+    fn of_slow_run(name: LockName, done: Done) -> Self {
+        let covers_unix_ms = done.covers_unix_ms;
+        Self::SlowRun(name, done, covers_unix_ms)
     }
 
     fn of_key(key: Key, entry: Arc<Entry>) -> Self {
@@ -122,10 +156,11 @@ impl Record {
     }
 
     fn of_event(event: &Event) -> Self {
-        if event.slots.is_empty() {
-            return Self::Event(event.clone());
+        match event.run {
+            Some(run) => Self::EventWithRun(event.clone(), event.slots.clone(), run),
+            None if event.slots.is_empty() => Self::Event(event.clone()),
+            None => Self::EventWithSlots(event.clone(), event.slots.clone()),
         }
-        Self::EventWithSlots(event.clone(), event.slots.clone())
     }
 }
 
@@ -169,6 +204,10 @@ struct Body {
     originals: Originals,
     dismissed_attempts: OrdMap<AttemptKey, DismissedAttempt>,
     dismissing_runs: OrdMap<Fence, DismissingRun>,
+    timed_attempts: OrdMap<Ticket, TimedAttempt>,
+    completed_holds: OrdMap<Ticket, ()>,
+    incomplete_runs: OrdMap<LockName, IncompleteRun>,
+    slow_runs: OrdMap<LockName, Done>,
     fence_advance_since_ms: Option<u64>,
 }
 
@@ -208,6 +247,10 @@ enum Position {
     OriginalsAfter(Option<Key>),
     DismissedAttemptsAfter(Option<AttemptKey>),
     DismissingRunsAfter(Option<Fence>),
+    TimedAttemptsAfter(Option<Ticket>),
+    CompletedHoldsAfter(Option<Ticket>),
+    IncompleteRunsAfter(Option<LockName>),
+    SlowRunsAfter(Option<LockName>),
     Trailer,
     End,
 }
@@ -285,9 +328,29 @@ impl SnapshotView {
                     })
             }
             Position::DismissingRunsAfter(last) => {
-                write_after(piece, &body.dismissing_runs, last, Record::DismissingRun)
-                    .map_or(Position::Trailer, |last| Position::DismissingRunsAfter(Some(last)))
+                write_after(piece, &body.dismissing_runs, last, Record::of_dismissing_run)
+                    .map_or(Position::TimedAttemptsAfter(None), |last| {
+                        Position::DismissingRunsAfter(Some(last))
+                    })
             }
+            Position::TimedAttemptsAfter(last) => {
+                write_after(piece, &body.timed_attempts, last, Record::TimedAttempt)
+                    .map_or(Position::CompletedHoldsAfter(None), |last| {
+                        Position::TimedAttemptsAfter(Some(last))
+                    })
+            }
+            Position::CompletedHoldsAfter(last) => {
+                write_after(piece, &body.completed_holds, last, Record::CompletedHold)
+                    .map_or(Position::IncompleteRunsAfter(None), |last| {
+                        Position::CompletedHoldsAfter(Some(last))
+                    })
+            }
+            Position::IncompleteRunsAfter(last) => {
+                write_after(piece, &body.incomplete_runs, last, Record::IncompleteRun)
+                    .map_or(Position::SlowRunsAfter(None), |last| Position::IncompleteRunsAfter(Some(last)))
+            }
+            Position::SlowRunsAfter(last) => write_after(piece, &body.slow_runs, last, Record::of_slow_run)
+                .map_or(Position::Trailer, |last| Position::SlowRunsAfter(Some(last))),
             Position::Trailer => {
                 write_trailer(piece, body);
                 Position::End
@@ -392,6 +455,10 @@ impl LockTable {
             originals: self.cluster.originals.clone(),
             dismissed_attempts: self.dismissals.attempts.map().clone(),
             dismissing_runs: self.dismissals.runs.map().clone(),
+            timed_attempts: self.periods.attempts.clone(),
+            completed_holds: self.periods.completed.clone(),
+            incomplete_runs: self.periods.incomplete.map().clone(),
+            slow_runs: self.periods.slow.map().clone(),
         };
         SnapshotView { header, body, position: Position::Header }
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::commands::outcome::Rejection;
 use crate::comparison::{Difference, compare_fields};
+use crate::locks::periods::CallTime;
 use crate::time::units::ClusterTime;
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
@@ -26,18 +26,39 @@ pub(crate) struct Done {
     pub(crate) fence: Fence,
     /// When the run was completed.
     pub(crate) at: ClusterTime,
-    /// The end of the period, which began with the grant.
+    /// The grant plus the period.
     pub(crate) until: ClusterTime,
+    /// If the run has a call time: the later of its grant and the end of its period, in Unix milliseconds. Snapshots encode
+    /// it separately from the run.
+    #[serde(skip)]
+    pub(crate) covers_unix_ms: Option<u64>,
+}
+
+/// When the period of a `once` request begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeriodStart {
+    /// With the grant of the completed run, in cluster time.
+    Grant,
+    /// With the job's first call, in Unix time. The request says how long ago its own call began.
+    FirstCall,
 }
 
 impl Done {
-    pub(crate) fn rejection(&self, now: ClusterTime) -> Rejection {
-        Rejection::AlreadyDone {
-            owner: self.owner.clone(),
-            fence: self.fence,
-            next_in_ms: self.until.since(now),
-            done_ms_ago: now.since(self.at),
+    /// Whether this run has done the job of a `once` request that arrived at `since`.
+    ///
+    /// A wrong wall clock can make `covers_unix_ms` far too late, so `until` always limits the period.
+    pub(crate) fn covers(&self, since: ClusterTime, called: Option<CallTime>) -> bool {
+        match called.zip(self.covers_unix_ms) {
+            Some((called, covers_unix_ms)) => called.unix_ms < covers_unix_ms && called.cluster < self.until,
+            None => since < self.until,
         }
+    }
+
+    /// The time until a new call is no longer covered. `unix_ms` is `None` for a request without a call time.
+    pub(crate) fn next_in_ms(&self, now: ClusterTime, unix_ms: Option<u64>) -> u64 {
+        let in_real_time =
+            self.covers_unix_ms.zip(unix_ms).map(|(covers, unix_ms)| covers.saturating_sub(unix_ms));
+        self.until.since(now).min(in_real_time.unwrap_or(u64::MAX))
     }
 }
 

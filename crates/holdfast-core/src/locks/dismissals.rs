@@ -15,7 +15,7 @@ use crate::values::ids::{AttemptKey, Fence};
 /// The memory of a dismissed attempt.
 const ATTEMPT_BYTES: u64 = 112;
 /// The memory of a run, without its owner.
-const RUN_BYTES: u64 = 144;
+const RUN_BYTES: u64 = 192;
 
 /// The recently dismissed attempts, and the runs that dismissed them.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +34,7 @@ pub(crate) struct DismissedAttempt {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DismissingRun {
-    done: Done,
+    pub(crate) done: Done,
     /// When the run last dismissed an attempt.
     at: ClusterTime,
 }

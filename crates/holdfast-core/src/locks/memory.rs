@@ -18,6 +18,8 @@ const SLOTS_BYTES: u64 = 224;
 const METADATA_BYTES: u64 = 32;
 const WAITER_BYTES: u64 = 560;
 const COOLDOWN_BYTES: u64 = 352;
+/// For a record in [`crate::locks::periods::RunRecords`].
+const RUN_RECORD_BYTES: u64 = 256;
 /// Includes the first node of the session's index of holds.
 const SESSION_BYTES: u64 = 576;
 
@@ -55,6 +57,10 @@ pub(crate) fn waiter_bytes(name: &LockName, waiter: &Waiter) -> u64 {
 
 pub(crate) fn completed_run_bytes(name: &LockName, owner: &Owner) -> u64 {
     COOLDOWN_BYTES + name_bytes(name) + owner.memory()
+}
+
+pub(crate) fn run_record_bytes(name: &LockName, owner: &Owner) -> u64 {
+    RUN_RECORD_BYTES + name_bytes(name) + owner.memory()
 }
 
 pub(crate) fn lock_delay_bytes(name: &LockName) -> u64 {

@@ -10,14 +10,16 @@ use triomphe::Arc;
 use crate::commands::op::Acquire;
 use crate::commands::outcome::{CommandOutput, Grant, Outcome, Rejection};
 use crate::events::cause::Cause;
+use crate::locks::cooldown::PeriodStart;
 use crate::locks::hold::{Hold, HoldExtras};
 use crate::locks::lock::{Lock, QUEUE_LEN_MAX};
 use crate::locks::origins::Origins;
+use crate::locks::periods::CallTime;
 use crate::locks::tombstone::Tombstone;
 use crate::locks::wait_index::Party;
 use crate::locks::waiter::{WaitKind, Waiter, Waiting};
 use crate::table::{Arrival, LockTable};
-use crate::time::hold_options::HoldOptions;
+use crate::time::hold_options::{HoldOptions, is_once};
 use crate::time::lease::{Lease, LeaseRequest};
 use crate::time::units::Ttl;
 use crate::values::caller::QuotaKind;
@@ -37,6 +39,7 @@ impl LockTable {
         requested: LeaseRequest,
         options: Option<HoldOptions>,
         kind: WaitKind,
+        called: Option<CallTime>,
     ) -> Outcome {
         let lock = self.locks.get(&attempt.lock);
         if let Some(hold) = lock.and_then(|lock| lock.hold(&attempt.key)) {
@@ -65,7 +68,11 @@ impl LockTable {
             }
             return self.repeat_queued(attempt, ticket);
         }
-        self.check_not_dismissed(&attempt.key, options.as_ref())?;
+        let is_once = is_once(options.as_ref());
+        let start = if called.is_some() { PeriodStart::FirstCall } else { PeriodStart::Grant };
+        if let Some(done) = is_once.then(|| self.dismissals.get(&attempt.key, self.now)).flatten() {
+            return Err(self.rejection_by(done, start));
+        }
         let tombstone = self.tombstones.get(&attempt.key, self.now);
         if let Some(tombstone) = tombstone.filter(|tombstone| !self.allows_restart(tombstone)) {
             return Err(tombstone.rejection());
@@ -73,13 +80,15 @@ impl LockTable {
         let is_restart = tombstone.is_some();
         let last_ticket = self.counters.ticket;
         self.check_owned(&attempt.lock)?;
-        self.check_not_done(&attempt.lock, options.as_ref())?;
+        if let Some(done) = is_once.then(|| self.covering_run(&attempt.lock, called)).flatten() {
+            return Err(self.rejection_by(done, start));
+        }
         self.check_room_in(requested)?;
         let has_room = lock.map_or(Ok(true), |lock| self.can_grant_now(lock, share))?;
         let outcome = if has_room && !self.is_blocked_by_key(&attempt.lock) {
-            self.acquire_free(attempt, share, requested, options)
+            self.acquire_free(attempt, share, requested, options, called)
         } else {
-            self.acquire_busy(attempt, share, requested, options, kind)
+            self.acquire_busy(attempt, share, requested, options, kind, called)
         };
         // The attempt has started again if it got a ticket.
         if is_restart && self.counters.ticket > last_ticket {
@@ -133,12 +142,13 @@ impl LockTable {
         share: Share,
         requested: LeaseRequest,
         options: Option<HoldOptions>,
+        called: Option<CallTime>,
     ) -> Outcome {
         self.callers.check(&attempt.owner, QuotaKind::Holds, 1)?;
         let fence = self.next_fence().ok_or(Rejection::FencesExhausted)?;
         let lease = Lease::begin(requested, self.now);
         let hold = Hold {
-            ticket: self.next_ticket(),
+            ticket: self.ticket_for(called),
             key: attempt.key,
             owner: attempt.owner.clone(),
             fence,
@@ -166,6 +176,7 @@ impl LockTable {
         requested: LeaseRequest,
         options: Option<HoldOptions>,
         kind: WaitKind,
+        called: Option<CallTime>,
     ) -> Outcome {
         if attempt.wait.ms() == 0 {
             return Err(self.held(&attempt.lock));
@@ -176,7 +187,7 @@ impl LockTable {
         self.callers.check(&attempt.owner, QuotaKind::Waits, 1)?;
         let party = Party::blocked_by(kind, &attempt.owner, requested.session());
         self.check_cycle(party, &[(&attempt.lock, share)])?;
-        let ticket = self.next_ticket();
+        let ticket = self.ticket_for(called);
         let waiter = Waiter {
             ticket,
             key: attempt.key,

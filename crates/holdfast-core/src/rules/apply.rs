@@ -1,7 +1,7 @@
 //! Applies a log entry: first the deadlines that have passed, then its commands.
 
 use crate::activity::recent::Activity;
-use crate::commands::op::{Batch, Op, Run};
+use crate::commands::op::{Batch, Op};
 use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::event::Event;
 use crate::keys::space::KeyChange;
@@ -11,6 +11,7 @@ use crate::table::LockTable;
 use crate::time::lease::LeaseRequest;
 use crate::time::units::ClusterTime;
 use crate::values::ids::{NodeId, StorageId};
+use crate::values::run::Run;
 use crate::values::share::Share;
 use crate::values::version::ClusterVersion;
 
@@ -67,16 +68,23 @@ impl LockTable {
         }
         self.tombstones.prune(self.now, |_, _| {});
         self.dismissals.prune(self.now);
+        self.periods.incomplete.prune(self.now);
+        self.periods.slow.prune(self.now);
         self.sessions.prune(self.now);
     }
 
     pub(crate) fn run(&mut self, op: &Op) -> Outcome {
         match op {
-            Op::Acquire(attempt) => {
-                self.acquire(attempt, Share::Exclusive, LeaseRequest::Ttl(attempt.ttl), None, WaitKind::Lock)
-            }
+            Op::Acquire(attempt) => self.acquire(
+                attempt,
+                Share::Exclusive,
+                LeaseRequest::Ttl(attempt.ttl),
+                None,
+                WaitKind::Lock,
+                None,
+            ),
             Op::AcquireShare(attempt, share) => {
-                self.acquire(attempt, *share, LeaseRequest::Ttl(attempt.ttl), None, WaitKind::Lock)
+                self.acquire(attempt, *share, LeaseRequest::Ttl(attempt.ttl), None, WaitKind::Lock, None)
             }
             Op::AcquireInSession(attempt, share, session) => self.acquire_in(session, attempt, *share),
             Op::OpenSession { key, owner, ttl } => self.open_session(*key, owner, *ttl),
@@ -108,8 +116,11 @@ impl LockTable {
                 self.cluster.wall_clock.record(self.now, *unix_ms);
                 Ok(CommandOutput::Done)
             }
-            Op::AcquireWithOptions(attempt) => self.acquire_with_options(attempt, WaitKind::Lock),
-            Op::Campaign(attempt) => self.acquire_with_options(attempt, WaitKind::Campaign),
+            Op::AcquireWithOptions(attempt) => self.acquire_with_options(attempt, WaitKind::Lock, None),
+            Op::Campaign(attempt) => self.acquire_with_options(attempt, WaitKind::Campaign, None),
+            Op::AcquireRun(attempt, elapsed_ms) => {
+                self.acquire_with_options(attempt, WaitKind::Lock, Some(*elapsed_ms))
+            }
             Op::ReleaseDone { lock, key } => self.release(lock, key, Run::Done),
             Op::AdvanceFences { .. } => Ok(CommandOutput::Done),
             Op::RaiseVersion { to } => {

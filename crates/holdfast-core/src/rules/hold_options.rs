@@ -1,6 +1,6 @@
 //! The rules of holds with a minimum or a maximum duration.
 
-use crate::commands::op::{AcquireWithOptions, Run};
+use crate::commands::op::AcquireWithOptions;
 use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::Hold;
@@ -8,10 +8,16 @@ use crate::locks::waiter::WaitKind;
 use crate::table::LockTable;
 use crate::time::lease::{Lease, LeaseRequest};
 use crate::values::ids::{AttemptKey, Fence};
+use crate::values::run::Run;
 use crate::values::text::LockName;
 
 impl LockTable {
-    pub(crate) fn acquire_with_options(&mut self, attempt: &AcquireWithOptions, kind: WaitKind) -> Outcome {
+    pub(crate) fn acquire_with_options(
+        &mut self,
+        attempt: &AcquireWithOptions,
+        kind: WaitKind,
+        elapsed_ms: Option<u64>,
+    ) -> Outcome {
         let AcquireWithOptions { acquire, share, session, options } = attempt;
         let requested = match session {
             Some(session) => {
@@ -20,7 +26,15 @@ impl LockTable {
             }
             None => LeaseRequest::Ttl(acquire.ttl),
         };
-        self.acquire(acquire, *share, requested, Some(*options).filter(|options| !options.is_plain()), kind)
+        let called = options.period_ms().and(elapsed_ms).and_then(|elapsed_ms| self.call_time(elapsed_ms));
+        self.acquire(
+            acquire,
+            *share,
+            requested,
+            Some(*options).filter(|options| !options.is_plain()),
+            kind,
+            called,
+        )
     }
 
     /// Rejects a hold that was released and only waits for its minimum to pass.

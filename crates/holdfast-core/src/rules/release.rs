@@ -1,12 +1,12 @@
 //! Release, and the cleanup after clients that disconnected: abandon and unclaim.
 
-use crate::commands::op::Run;
 use crate::commands::outcome::{CommandOutput, Outcome, Rejection};
 use crate::events::cause::Cause;
 use crate::locks::hold::{Hold, Unclaimed};
 use crate::table::LockTable;
 use crate::time::hold_options::is_once;
 use crate::values::ids::{AttemptKey, Fence, Origin};
+use crate::values::run::Run;
 use crate::values::text::LockName;
 use crate::values::version::ClusterVersion;
 
@@ -127,7 +127,9 @@ impl LockTable {
         // In the meantime, the wait may have timed out, the limit may have been lowered, another client may
         // have completed the run, or the cluster may have stopped owning the name.
         let is_too_large = self.limit_of(lock).is_some_and(|limit| waiter.share.permits() > limit);
-        let done = self.run_done_for(lock, key).filter(|_| is_once(waiter.options.as_deref())).cloned();
+        let covering = || self.covering_run(lock, self.periods.call_time(waiter.ticket));
+        let done = self.dismissals.get(key, self.now).or_else(covering);
+        let done = done.filter(|_| is_once(waiter.options.as_deref())).cloned();
         // A client that is told of a timeout queues again, and would repeat the job.
         let is_dismissed = done.is_some() && self.cluster.version >= ClusterVersion::DISMISSALS;
         if waiter.waiting.until <= self.now && !is_dismissed {

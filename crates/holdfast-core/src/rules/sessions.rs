@@ -96,7 +96,7 @@ impl LockTable {
 
     pub(crate) fn acquire_in(&mut self, session: &SessionRef, attempt: &Acquire, share: Share) -> Outcome {
         self.check_session(session)?;
-        self.acquire(attempt, share, LeaseRequest::Session(session.id), None, WaitKind::Lock)
+        self.acquire(attempt, share, LeaseRequest::Session(session.id), None, WaitKind::Lock, None)
     }
 
     pub(crate) fn check_session(&self, session: &SessionRef) -> Result<(), Rejection> {

@@ -34,6 +34,7 @@ impl LockTable {
         self.indexes.owners.intern(&mut hold.owner);
         self.indexes.bytes.holds += hold_bytes(name, &hold);
         self.assign_slots(name, &mut hold);
+        self.begin_run(name, &hold);
         self.set_deadline(hold.own_deadline(), hold.ticket, name);
         self.sessions.add_hold(hold.lease.session(), hold.ticket, name);
         let span = self.span_of(&hold);
@@ -80,6 +81,9 @@ impl LockTable {
         }
         let what = EventKind::Ended { fence: hold.fence, cause, held_ms };
         self.emit_of_hold(name, &hold, None, what);
+        if let Some(run) = self.end_run(name, &hold, cause) {
+            self.entry.events.last_mut().expect("the event was just emitted").run = Some(run);
+        }
     }
 
     pub(crate) fn enqueue(&mut self, name: &LockName, waiter: Waiter) {
@@ -111,6 +115,9 @@ impl LockTable {
     /// Finishes a wait that was already removed from its queue.
     pub(crate) fn end_wait(&mut self, name: &LockName, waiter: Waiter, cause: Cause) {
         self.unindex_waiter(name, &waiter);
+        if waiter.options.is_some() {
+            self.periods.attempts.remove(&waiter.ticket);
+        }
         if cause.leaves_waiter_tombstone() {
             let tombstone = Tombstone::new(cause, None, self.now);
             self.tombstones.insert(waiter.key, tombstone);
@@ -156,7 +163,19 @@ impl LockTable {
         let seq = self.counters.seq;
         let at = self.now;
         let lock = lock.clone();
-        self.entry.events.push(Event { seq, at, lock, owner, key, origin, share, what, by: None, slots });
+        self.entry.events.push(Event {
+            seq,
+            at,
+            lock,
+            owner,
+            key,
+            origin,
+            share,
+            what,
+            by: None,
+            slots,
+            run: None,
+        });
     }
 
     /// Updates the indexes after a change of a lock.

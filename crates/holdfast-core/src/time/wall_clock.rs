@@ -31,6 +31,11 @@ impl WallClock {
         let (noted, unix_ms) = *self.0.iter().rev().find(|(noted, _)| *noted <= at).or(self.0.first())?;
         Some((unix_ms + at.0).saturating_sub(noted.0))
     }
+
+    /// Like [`Self::at`], but none before the oldest sample, where an outage could make the result too late.
+    pub fn sampled_at(&self, at: ClusterTime) -> Option<u64> {
+        self.0.first().filter(|(noted, _)| *noted <= at).and_then(|_| self.at(at))
+    }
 }
 
 #[cfg(test)]

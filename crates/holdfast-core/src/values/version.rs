@@ -31,6 +31,8 @@ impl ClusterVersion {
     pub const SEVENTH: Self = Self(7);
     /// Lets a slow run dismiss its standbys, and leaves campaigns out of deadlock detection.
     pub const EIGHTH: Self = Self(8);
+    /// Begins the period of a `once` job with its first call, and reports whether a hold completed its run.
+    pub const NINTH: Self = Self(9);
 }
 
 /// The version that introduced each feature. Use these names to check whether a cluster has the feature.
@@ -89,6 +91,9 @@ impl ClusterVersion {
     pub const DISMISSALS: Self = Self::EIGHTH;
     /// A campaign has its own command, and deadlock detection ignores its wait.
     pub const CAMPAIGNS: Self = Self::EIGHTH;
+
+    /// A `once` request can say when its call began, and the event that ends a `once` hold says whether it completed its run.
+    pub const CALL_TIMES: Self = Self::NINTH;
 }
 
 impl Default for ClusterVersion {
@@ -114,7 +119,7 @@ pub struct VersionRange {
 
 impl VersionRange {
     /// The versions that this binary supports.
-    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::EIGHTH };
+    pub const SUPPORTED: Self = Self { oldest: ClusterVersion::FIRST, newest: ClusterVersion::NINTH };
 
     /// Whether the range includes this version.
     pub fn contains(self, version: ClusterVersion) -> bool {

@@ -75,7 +75,7 @@ impl LockTable {
             Op::AcquireInSession(.., session) | Op::RenewSession(session) | Op::EndSession(session) => {
                 Some(session.id)
             }
-            Op::AcquireWithOptions(attempt) | Op::Campaign(attempt) => {
+            Op::AcquireWithOptions(attempt) | Op::Campaign(attempt) | Op::AcquireRun(attempt, _) => {
                 attempt.session.map(|session| session.id)
             }
             Op::OpenSession { key, .. } => self.sessions.id_of(key, self.now),

@@ -14,6 +14,8 @@ const SESSION_TOMBSTONE_BYTES: u64 = 192;
 const MULTI_LOCK_BYTES: u64 = 128;
 /// For each lock of a multi-lock attempt.
 const MULTI_LOCK_ITEM_BYTES: u64 = 88;
+/// For each hold or waiter that has a call time.
+const CALL_TIME_BYTES: u64 = 104;
 
 impl LockTable {
     /// Estimates the table's memory, in constant time.
@@ -24,14 +26,16 @@ impl LockTable {
         TableMemory {
             holds: holds
                 + MULTI_LOCK_BYTES * self.many.records().len() as u64
-                + MULTI_LOCK_ITEM_BYTES * self.many.lock_count() as u64,
+                + MULTI_LOCK_ITEM_BYTES * self.many.lock_count() as u64
+                + CALL_TIME_BYTES * self.periods.attempts.len() as u64,
             waiters,
             sessions,
-            completed_runs,
+            completed_runs: completed_runs + self.periods.incomplete.memory(),
             lock_delays,
             tombstones: TOMBSTONE_BYTES * self.tombstones.map().len() as u64
                 + SESSION_TOMBSTONE_BYTES * self.sessions.ended_map().len() as u64
-                + self.dismissals.memory(),
+                + self.dismissals.memory()
+                + self.periods.slow.memory(),
             redis_keys: self.keys.memory + ORIGINAL_BYTES * self.cluster.originals.len() as u64,
         }
     }
@@ -47,8 +51,9 @@ impl LockTable {
                 self.many.get(&attempt.key).is_none()
                     && attempt.items.iter().all(|item| self.is_new_attempt(&item.part.lock, &item.part.key))
             }
-            Op::AcquireWithOptions(attempt) | Op::Campaign(attempt)
-                if self.check_not_dismissed(&attempt.acquire.key, Some(&attempt.options)).is_err() =>
+            Op::AcquireWithOptions(attempt) | Op::Campaign(attempt) | Op::AcquireRun(attempt, _)
+                if attempt.options.period_ms().is_some()
+                    && self.dismissals.get(&attempt.acquire.key, self.now).is_some() =>
             {
                 false
             }
@@ -64,6 +69,8 @@ impl LockTable {
             self.sessions.first_tombstone_expiry(),
             self.dismissals.attempts.first_expiry(),
             self.dismissals.runs.first_expiry(),
+            self.periods.incomplete.first_expiry(),
+            self.periods.slow.first_expiry(),
         ];
         expiries.into_iter().flatten().min()
     }
@@ -75,6 +82,8 @@ impl LockTable {
             self.sessions.ended_map().len(),
             self.dismissals.attempts.map().len(),
             self.dismissals.runs.map().len(),
+            self.periods.incomplete.map().len(),
+            self.periods.slow.map().len(),
         ];
         lens.into_iter().any(|len| len > PRUNED_PER_ENTRY)
     }

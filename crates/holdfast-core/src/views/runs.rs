@@ -1,10 +1,13 @@
 //! The public views of completed runs.
 
+use std::ops::Bound;
+
 use crate::locks::lock::Lock;
 use crate::table::LockTable;
 use crate::time::units::ClusterTime;
 use crate::values::ids::Fence;
 use crate::values::owner::Owner;
+use crate::values::run::Run;
 use crate::values::text::LockName;
 
 /// The maximum number of locks that are searched for one page of completed runs.
@@ -17,7 +20,7 @@ pub struct DoneView {
     pub owner: Owner,
     /// The fence of its hold.
     pub fence: Fence,
-    /// The time until the period ends, in milliseconds.
+    /// The time until the period ends, in milliseconds. After that, the run may still reject requests without a call time.
     pub next_in_ms: u64,
     /// How long ago it was completed, in milliseconds.
     pub done_ms_ago: u64,
@@ -62,6 +65,27 @@ impl LockTable {
         RunPage { runs, next: last.filter(|_| has_more).cloned() }
     }
 
+    /// The lock, the owner and the fence of each hold that has left its period behind, selected as in
+    /// [`Self::completed_runs`].
+    pub fn incomplete_runs<'a>(
+        &'a self,
+        prefix: &'a str,
+        after: Option<&'a str>,
+    ) -> impl Iterator<Item = (&'a LockName, &'a Owner, Fence)> {
+        let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
+        let runs =
+            self.periods.incomplete.map().range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded));
+        runs.take_while(move |(name, _)| name.as_str().starts_with(prefix))
+            .map(|(name, run)| (name, &run.owner, run.fence))
+    }
+
+    /// The completions that the table still knows of, from its completed runs and its events, in no particular order.
+    pub fn completions(&self) -> impl Iterator<Item = (&LockName, ClusterTime)> {
+        let stored = self.locks.iter().filter_map(|(name, lock)| Some((name, lock.done()?.at)));
+        let events = self.history.kept().iter().filter(|event| event.run == Some(Run::Done));
+        stored.chain(events.map(|event| (&event.lock, event.at)))
+    }
+
     /// The number of completed runs that the table stores.
     pub fn completed_runs_len(&self) -> u64 {
         self.indexes.cooldown.periods.len() as u64
@@ -73,7 +97,7 @@ impl LockTable {
         Some(DoneView {
             owner: done.owner.clone(),
             fence: done.fence,
-            next_in_ms: done.until.since(now),
+            next_in_ms: done.next_in_ms(now, self.unix_ms(now)),
             done_ms_ago: now.since(done.at),
         })
     }

@@ -44,6 +44,7 @@ pub(crate) struct Action {
     /// Delay, minimum and maximum hold, period.
     options: (u64, u64, Option<u64>, Option<u64>),
     kind: WaitKind,
+    elapsed_ms: Option<u64>,
     what: What,
 }
 
@@ -91,6 +92,7 @@ impl Action {
             session: None,
             options: Default::default(),
             kind: WaitKind::Lock,
+            elapsed_ms: None,
             what,
         }
     }
@@ -143,6 +145,12 @@ impl Action {
 
     pub(crate) fn once_ms(mut self, ms: u64) -> Self {
         self.options.3 = Some(ms);
+        self
+    }
+
+    /// Says how long ago the call of a `once` acquire began.
+    pub(crate) fn called_ms_ago(mut self, ms: u64) -> Self {
+        self.elapsed_ms = Some(ms);
         self
     }
 
@@ -217,6 +225,10 @@ impl Action {
                     _ if self.kind == WaitKind::Campaign => {
                         Op::Campaign(Box::new(AcquireWithOptions { acquire, share, session, options }))
                     }
+                    _ if let Some(elapsed_ms) = self.elapsed_ms => Op::AcquireRun(
+                        Box::new(AcquireWithOptions { acquire, share, session, options }),
+                        elapsed_ms,
+                    ),
                     _ if !options.is_plain() => Op::AcquireWithOptions(Box::new(AcquireWithOptions {
                         acquire,
                         share,

@@ -29,6 +29,7 @@ mod names_and_limits;
 mod once;
 mod options;
 mod overview;
+mod periods;
 mod prefixes;
 mod presence;
 mod queue;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_core::{
-    Cause, ClusterTime, ClusterVersion, Fence, Growth, LockName, Op, Origin, Owner, Rejection,
+    Cause, ClusterTime, ClusterVersion, Fence, Growth, LockName, Op, Origin, Owner, PeriodStart, Rejection,
     TOMBSTONE_TTL_MS,
 };
 
@@ -45,7 +45,10 @@ fn a_slow_run_dismisses_only_the_standbys_that_joined_within_its_period() {
     scenario.queues(PERIOD_MS + 1, run(BOB).through(3));
     scenario.does(SLOW_MS, &release(ALICE, "job").done()).unwrap();
     assert_eq!(scenario.so_far().wait_ends_of(BOB), [(SLOW_MS, Cause::AlreadyDone)]);
-    assert_eq!(scenario.table.dismissal(&job(), &run(BOB).key()), Some(done_by_alice(fence, 0, 0)));
+    assert_eq!(
+        scenario.table.dismissal(&job(), &run(BOB).key(), PeriodStart::Grant),
+        Some(done_by_alice(fence, 0, 0))
+    );
     assert_eq!((scenario.holders("job"), scenario.queue("job")), (vec!["dave".into()], vec!["carol".into()]));
 }
 

@@ -133,6 +133,7 @@ mod tests {
             at: ClusterTime(0),
             share: Share::Exclusive,
             by: None,
+            run: None,
             slots: holdfast_core::Slots::NONE,
             lock: LockName::new("db").unwrap(),
             owner: Owner::default(),

@@ -121,7 +121,7 @@ impl Effects {
 impl ApplyListener for Effects {
     fn applied(&self, position: Position, table: &LockTable, events: Vec<Event>, keys: &[(u64, KeyChange)]) {
         for event in &events {
-            self.counters.count(position.index, event);
+            self.counters.count(position.index, event, table);
             if let Some(node) = self.claims.note(position.term, event, table) {
                 self.pacing.request_commit_push(node, position.index);
             }

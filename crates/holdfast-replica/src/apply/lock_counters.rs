@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use holdfast_core::{Cause, Event, EventKind, LockTable};
+use holdfast_core::{Cause, Event, EventKind, LockTable, Run};
 
 use crate::apply::metric_prefixes::MetricPrefixes;
 use crate::runtime::histogram::{Distribution, Histogram, Scale};
@@ -32,6 +32,8 @@ struct PrefixCounters {
     waited: Histogram<{ BOUNDS_MS.len() }>,
     holders: AtomicI64,
     waiters: AtomicI64,
+    /// In Unix milliseconds, or 0 if no completed run is known.
+    last_completed_ms: AtomicU64,
 }
 
 impl Default for PrefixCounters {
@@ -44,6 +46,7 @@ impl Default for PrefixCounters {
             waited: Histogram::new(Scale::Thousandths, &BOUNDS_MS),
             holders: AtomicI64::new(0),
             waiters: AtomicI64::new(0),
+            last_completed_ms: AtomicU64::new(0),
         }
     }
 }
@@ -67,6 +70,8 @@ pub struct PrefixMetrics {
     pub holders: u64,
     /// Current waiters, connected or not.
     pub waiters: u64,
+    /// When the last hold that completed a run ended, in Unix milliseconds by the leader's wall clock.
+    pub last_completed_ms: Option<u64>,
 }
 
 impl LockCounters {
@@ -76,12 +81,18 @@ impl LockCounters {
         Self { prefixes, counters, counted_to }
     }
 
-    /// Counts an event of the entry at `index`.
-    pub(crate) fn count(&self, index: u64, event: &Event) {
+    /// Counts an event of the entry at `index`, which `table` has just applied.
+    pub(crate) fn count(&self, index: u64, event: &Event, table: &LockTable) {
         let group = &self.counters[self.prefixes.of(event.lock.as_str())];
         let change = event.what.change();
         group.holders.fetch_add(change.holders, Ordering::Relaxed);
         group.waiters.fetch_add(change.waiters, Ordering::Relaxed);
+        // The time comes from the log, so a replay sets the same value again.
+        if let Some(unix_ms) =
+            event.run.filter(|run| *run == Run::Done).and_then(|_| table.wall_clock(event.at))
+        {
+            group.last_completed_ms.store(unix_ms, Ordering::Relaxed);
+        }
         if index > self.counted_to {
             group.count(&event.what);
         }
@@ -97,6 +108,16 @@ impl LockCounters {
         for (group, (holders, waiters)) in self.counters.iter().zip(occupancy) {
             group.holders.store(holders.cast_signed(), Ordering::Relaxed);
             group.waiters.store(waiters.cast_signed(), Ordering::Relaxed);
+        }
+        let mut last_completed = vec![None; self.counters.len()];
+        for (lock, at) in table.completions() {
+            let last = &mut last_completed[self.prefixes.of(lock.as_str())];
+            *last = Some(at).max(*last);
+        }
+        let wall_clock = table.wall_clock_samples();
+        for (group, at) in self.counters.iter().zip(last_completed) {
+            let unix_ms = at.and_then(|at| wall_clock.sampled_at(at));
+            group.last_completed_ms.fetch_max(unix_ms.unwrap_or(0), Ordering::Relaxed);
         }
     }
 
@@ -155,6 +176,7 @@ impl PrefixCounters {
             waited: self.waited.read(),
             holders: now(&self.holders),
             waiters: now(&self.waiters),
+            last_completed_ms: Some(self.last_completed_ms.load(Ordering::Relaxed)).filter(|ms| *ms > 0),
         }
     }
 }
@@ -162,7 +184,8 @@ impl PrefixCounters {
 #[cfg(test)]
 mod tests {
     use holdfast_core::{
-        Acquire, AttemptKey, Batch, ClusterTime, Fence, LockName, Metadata, Op, Origin, Owner, Ttl, Wait,
+        Acquire, AcquireWithOptions, AttemptKey, Batch, ClusterTime, ClusterVersion, Fence, HoldOptions,
+        LockName, Metadata, Op, Origin, Owner, Share, Ttl, Wait,
     };
     use proptest::prelude::*;
 
@@ -215,7 +238,7 @@ mod tests {
             for (index, (later, op)) in (1..).zip(script) {
                 now += later;
                 let applied = table.apply(&Batch { now: ClusterTime(now), ops: vec![op] });
-                applied.events.iter().for_each(|event| counters.count(index, event));
+                applied.events.iter().for_each(|event| counters.count(index, event, &table));
                 let anew = LockCounters::new(prefixes(), 0);
                 anew.recount(&table);
                 for (counted, there) in counters.read().iter().zip(anew.read()) {
@@ -225,6 +248,33 @@ mod tests {
                     prop_assert_eq!(ended, counted.held.count());
                 }
             }
+        }
+    }
+
+    #[test]
+    fn the_last_completion_has_the_same_time_after_a_replay_and_after_a_snapshot() {
+        let Op::Acquire(acquire) = acquire(4, 0) else { unreachable!() };
+        let done = Op::ReleaseDone { lock: acquire.lock.clone(), key: acquire.key };
+        let options = HoldOptions::new(0, 0, None, Some(100)).unwrap();
+        let run = AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options };
+        let clock = |unix_ms| Op::RecordWallClock { unix_ms };
+        // An outage of an hour follows the run, and then its period ends.
+        let entries = [
+            (0, clock(5_000)),
+            (10, Op::AcquireWithOptions(Box::new(run))),
+            (20, done),
+            (900, clock(3_605_900)),
+        ];
+        let mut table = LockTable::default().at_version(ClusterVersion::CALL_TIMES);
+        let (replayed, loaded) = (LockCounters::new(prefixes(), 9), LockCounters::new(prefixes(), 9));
+        for (index, (now, op)) in (1..).zip(entries) {
+            let applied = table.apply(&Batch { now: ClusterTime(now), ops: vec![op] });
+            applied.events.iter().for_each(|event| replayed.count(index, event, &table));
+        }
+        loaded.recount(&table);
+        for counters in [replayed, loaded] {
+            let times: Vec<_> = counters.read().into_iter().map(|group| group.last_completed_ms).collect();
+            assert_eq!(times, [None, Some(5_020), None]);
         }
     }
 
@@ -240,7 +290,7 @@ mod tests {
         ];
         for (index, op) in (1..).zip(ops) {
             let applied = table.apply(&Batch { now: ClusterTime(10), ops: vec![op] });
-            applied.events.iter().for_each(|event| counters.count(index, event));
+            applied.events.iter().for_each(|event| counters.count(index, event, &table));
         }
         let all = counters.read();
         let of = |name: &str| all.iter().find(|group| group.group == name).unwrap();

@@ -48,6 +48,8 @@ pub struct Attempt {
     pub options: HoldOptions,
     /// Whether the attempt is a campaign.
     pub kind: WaitKind,
+    /// How long ago the client's call began. Only a `once` acquire uses it.
+    pub elapsed_ms: Option<u64>,
     /// The authenticated caller, if there is one.
     pub caller: Option<Caller>,
 }

@@ -40,6 +40,7 @@ pub(crate) fn attempt(lock: &str) -> Attempt {
         session: None,
         caller: None,
         options: holdfast_core::HoldOptions::default(),
+        elapsed_ms: None,
         kind: holdfast_core::WaitKind::Lock,
         share: Share::Exclusive,
     }

@@ -1,4 +1,4 @@
-//! Extractors for the path and the query. They reject with our errors.
+//! Extractors for the path, the query and headers. They reject with our errors.
 
 use std::convert::Infallible;
 
@@ -51,6 +51,27 @@ impl<S: Send + Sync> FromRequestParts<S> for Id {
 
     async fn from_request_parts(head: &mut Parts, state: &S) -> Result<Self, Infallible> {
         Ok(Self(Path::from_request_parts(head, state).await.map(|Path(id)| id).unwrap_or_default()))
+    }
+}
+
+/// The header `Holdfast-Elapsed-Ms`: how long ago the client's call began.
+pub(crate) struct Elapsed(pub(crate) Option<u64>);
+
+impl<S: Sync> FromRequestParts<S> for Elapsed {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(head: &mut Parts, _: &S) -> ApiResult<Self> {
+        let mut values = head.headers.get_all("holdfast-elapsed-ms").iter();
+        let Some(value) = values.next() else { return Ok(Self(None)) };
+        let is_digits = value.as_bytes().iter().all(u8::is_ascii_digit) && values.next().is_none();
+        match value.to_str().ok().filter(|_| is_digits).and_then(|digits| digits.parse().ok()) {
+            Some(elapsed_ms) => Ok(Self(Some(elapsed_ms))),
+            None => Err(InvalidArgument::new(
+                "Holdfast-Elapsed-Ms",
+                "must be a whole number of milliseconds, such as 1500",
+            )
+            .into()),
+        }
     }
 }
 

@@ -12,24 +12,26 @@ use holdfast_service::{ServiceError, ServiceResult, UndeliveredGrant};
 
 use super::params::{LongPoll, Read, Since};
 use crate::http::{
-    ApiResult, App, AppState, Call, Name, Query, Valid, ValidOrDefault, await_grant, grant_response,
+    ApiResult, App, AppState, Call, Elapsed, Name, Query, Valid, ValidOrDefault, await_grant, grant_response,
 };
 
 /// Acquires a lock, optionally waiting for it.
+///
+/// With `once`, send the header `Holdfast-Elapsed-Ms` in every retry: how many milliseconds ago this call began. The period
+/// then begins with the job's first call.
+// The header is not declared as a parameter, because generated clients would take it before the optional body.
 #[utoipa::path(post, path = "/v1/locks/{name}/acquire", request_body = Option<AcquireRequest>,
     responses((status = OK, description = "The grant.", body = Grant)))]
 pub(super) async fn acquire(
     State(app): AppState,
     call: Call,
     Name(lock): Name,
+    elapsed: ApiResult<Elapsed>,
     request: ApiResult<ValidOrDefault<AcquireRequest>>,
 ) -> ApiResult<Response> {
-    let acquire = Box::pin(app.service.acquire(
-        &call.context,
-        &lock,
-        WaitKind::Lock,
-        admit_wait(&app, &call, request.map(|request| request.0)),
-    ));
+    let request = request.and_then(|request| Ok(Acquisition { elapsed_ms: elapsed?.0, ..request.0 }));
+    let acquire =
+        Box::pin(app.service.acquire(&call.context, &lock, WaitKind::Lock, admit_wait(&app, &call, request)));
     let UndeliveredGrant { grant, delivery } = await_grant(&call, acquire).await?;
     Ok(grant_response(&grant, delivery))
 }

@@ -34,7 +34,7 @@ export function endingWords(cause, { by, reason }) {
 
 /** Whether a `once` hold completed its run. Other holds have no `done`. */
 export const runWords = ({ done }) =>
-  done !== undefined && (done ? tag('good', 'run completed') : tag('warn', 'run not completed'));
+  done !== undefined && (done ? tag('good', 'run completed') : tag('warn', 'run incomplete'));
 
 export const who = ({ owner, caller }) => [h('b', foreign(owner)), caller && t` · caller ${foreign(caller)}`];
 

@@ -139,6 +139,10 @@ impl Collector for LockScrape {
         let waiters = each().map(|(labels, group)| (labels, group.waiters));
         let help = "Waiters in the queues of the cluster; a request for multiple locks counts in each queue.";
         out.gauges("holdfast_lock_queue_length", help, waiters)?;
+        let completed =
+            each().filter_map(|(labels, group)| Some((labels, group.last_completed_ms? as f64 / 1e3)));
+        let help = "When a `once` job last completed a run, in Unix time. Absent until the node knows of such a run.";
+        out.gauges("holdfast_last_run_completed_timestamp_seconds", help, completed)?;
         let acquires = self.calls.named().flat_map(|(group, calls)| by_outcome(group, calls));
         let help = "Acquires at this node, by outcome: granted, hung_up, or an error code.";
         out.counters("holdfast_lock_acquires", help, acquires)?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 use holdfast_api::{ClusterEvent, EventReset, LockEvent, PastHold, PastHolds, SLOTS_LISTED_MAX};
-use holdfast_core::{ClusterTime, Event, EventKind, Fence, LockName, LockTable, WallClock};
+use holdfast_core::{ClusterTime, Event, EventKind, Fence, LockName, LockTable, Run, WallClock};
 use holdfast_replica::requests::{Consistency, RecentEvents, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
@@ -213,6 +213,7 @@ fn lock_event(event: &Event, begun: Option<&StreamStart>) -> LockEvent {
         ttl_ms,
         waited_ms: event.waited_ms(),
         held_ms,
+        done: event.run.map(|run| run == Run::Done),
         metadata: metadata.map(responses::metadata),
         by: event.by.as_ref().map(|by| by.by.as_str().into()),
         reason: event.by.as_ref().map(|by| by.reason.as_str().into()),
@@ -230,6 +231,7 @@ fn past_hold(hold: holdfast_replica::requests::PastHold) -> PastHold {
         caller: hold.owner.caller().map(Into::into),
         held_ms: hold.held_ms,
         ended: hold.cause.as_str().into(),
+        done: hold.run.map(|run| run == Run::Done),
         by,
         reason,
         at: hold.unix_ms.and_then(rfc_3339),

@@ -127,11 +127,17 @@ impl Service {
         }
         if let Some(done) = &done {
             let (owner, fence, ago) = (&done.owner, done.fence, format_ms(done.done_ms_ago));
-            let next = format_ms(done.next_in_ms);
-            why.push_str(&format!(
-                " The job was done for this period by {owner} (fence {fence}), {ago} ago; the next run is \
-                 due in {next}."
-            ));
+            why.push_str(&match done.next_in_ms {
+                0 => format!(
+                    " The job was last done by {owner} (fence {fence}), {ago} ago; the next run is due, except for a \
+                     strict request or one without the header Holdfast-Elapsed-Ms."
+                ),
+                next_in_ms => format!(
+                    " The job was done for this period by {owner} (fence {fence}), {ago} ago; the next run is \
+                     due in {}.",
+                    format_ms(next_in_ms)
+                ),
+            });
         }
         let done = done.map(responses::done_run);
         let Lock {

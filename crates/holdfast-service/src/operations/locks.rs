@@ -146,13 +146,16 @@ fn attempt_of(
     kind: WaitKind,
     request: Acquisition,
 ) -> ServiceResult<(Attempt, Token)> {
-    let Acquisition { wait, token, session, owner, ttl, metadata, share, options } = request;
+    let Acquisition { wait, token, session, owner, ttl, metadata, share, options, elapsed_ms } = request;
     let token = token_or_new(token)?;
     let session = session.map(|(id, token)| session_ref(&id, &token)).transpose()?;
     let key = key_of(lock, &token);
     let lock = lock.clone();
     let caller = context.caller();
-    Ok((Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, kind, caller }, token))
+    Ok((
+        Attempt { key, lock, owner, ttl, session, wait, metadata, share, options, kind, elapsed_ms, caller },
+        token,
+    ))
 }
 
 fn counted<T>(

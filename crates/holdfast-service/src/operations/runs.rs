@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use holdfast_api::{ErrorCode, RunCleared, RunList, RunsCleared};
 use holdfast_core::command::ClearRun;
-use holdfast_core::{DoneView, Fence, Intervention, LockName, LockTable, Owner, RunPage, covers_owner};
+use holdfast_core::{ClusterTime, Fence, Intervention, LockName, LockTable, Owner, RunPage, covers_owner};
 use holdfast_replica::requests::Consistency;
 
 use super::force::with_operator_detail;
@@ -65,9 +65,7 @@ with_operator_detail(failure, detail)
 })?;
 let (who, why) = (by.by.as_str(), by.reason.as_str());
 tracing::warn!(lock = lock.as_str(), fence = fence.0, by = who, reason = why, "a completed run was cleared");
-let mut cleared = RunCleared::default();
-(cleared.name, cleared.fence) = (lock.to_string(), fence.0);
-Ok(cleared)
+Ok(RunCleared { name: lock.to_string(), fence: fence.0 })
 }).await
     }
 
@@ -87,41 +85,74 @@ Ok(cleared)
             context.audit_field("owner", owner);
             context.audit_field("fence", max_fence.0);
             let by = context.intervention(by);
-            let read = |table: &LockTable, now| table.completed_runs(prefix, after, CLEARED_MAX, now);
-            let RunPage { mut runs, next } = self.replica.read(Consistency::Linearizable, read).await?;
-            let is_owner = |label: &Owner| owner.is_none_or(|owner| covers_owner(owner, label.as_str()));
-            runs.retain(|(_, run)| run.fence <= max_fence && is_owner(&run.owner));
-            let (cleared, error) = self.clear_each(context, &runs).await;
+            let is_selected = |label: &Owner, fence: Fence| {
+                fence <= max_fence && owner.is_none_or(|owner| covers_owner(owner, label.as_str()))
+            };
+            let read = |table: &LockTable, now| Step::read(table, now, prefix, after, is_selected);
+            let Step { completed, incomplete, next } =
+                self.replica.read(Consistency::Linearizable, read).await?;
+            let (cleared, mut error) =
+                self.clear_each(&completed, |count| context.audit_field("cleared", count)).await;
+            if error.is_none() {
+                error = self.clear_each(&incomplete, drop).await.1;
+            }
             if cleared > 0 {
                 let (who, why) = (by.by.as_str(), by.reason.as_str());
                 tracing::warn!(prefix, owner, cleared, by = who, reason = why, "completed runs were cleared");
             }
-            let mut step = RunsCleared::default();
-            (step.cleared, step.next) = (cleared, next.as_ref().map(LockName::to_string));
+            let step = RunsCleared { cleared, next: next.as_ref().map(LockName::to_string) };
             error.map_or(Ok(step), |error| Err(interrupted(cleared, error)))
         })
         .await
     }
 
     /// Returns the number of cleared runs, and the error that stopped it, if any.
-    async fn clear_each(
-        &self,
-        context: &RequestContext,
-        runs: &[(LockName, DoneView)],
-    ) -> (u64, Option<ServiceError>) {
-        let clear = |(lock, run): &(LockName, DoneView)| {
-            unless_over(self.replica.propose(ClearRun { lock: lock.clone(), fence: run.fence }))
-        };
+    async fn clear_each(&self, runs: &[ClearRun], on_progress: impl Fn(u64)) -> (u64, Option<ServiceError>) {
+        let clear = |run: &ClearRun| unless_over(self.replica.propose(run.clone()));
         let mut cleared = 0;
         for batch in runs.chunks(BATCH_LEN) {
             let results = join_all(batch.iter().map(clear)).await;
             cleared += results.iter().flatten().flatten().count() as u64;
-            context.audit_field("cleared", cleared);
+            on_progress(cleared);
             if let Some(error) = results.into_iter().find_map(Result::err) {
                 return (cleared, Some(error));
             }
         }
         (cleared, None)
+    }
+}
+
+/// What one request clears.
+struct Step {
+    completed: Vec<ClearRun>,
+    /// The periods that failed attempts have left behind. They are neither listed nor counted, but they use memory.
+    incomplete: Vec<ClearRun>,
+    next: Option<LockName>,
+}
+
+impl Step {
+    fn read(
+        table: &LockTable,
+        now: ClusterTime,
+        prefix: &str,
+        after: Option<&str>,
+        is_selected: impl Fn(&Owner, Fence) -> bool,
+    ) -> Self {
+        let RunPage { runs, next } = table.completed_runs(prefix, after, CLEARED_MAX, now);
+        let incomplete: Vec<_> = table.incomplete_runs(prefix, after).take(CLEARED_MAX).collect();
+        let last_incomplete = incomplete.get(CLEARED_MAX - 1).map(|(lock, ..)| (*lock).clone());
+        let command = |(lock, owner, fence): (&LockName, &Owner, Fence)| {
+            is_selected(owner, fence).then(|| ClearRun { lock: lock.clone(), fence })
+        };
+        Self {
+            completed: runs
+                .iter()
+                .map(|(lock, run)| (lock, &run.owner, run.fence))
+                .filter_map(command)
+                .collect(),
+            incomplete: incomplete.into_iter().filter_map(command).collect(),
+            next: next.into_iter().chain(last_incomplete).min(),
+        }
     }
 }
 

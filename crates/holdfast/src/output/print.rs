@@ -196,6 +196,15 @@ fn ranges(numbers: &[u32]) -> String {
     numbers.chunk_by(|one, next| one + 1 == *next).map(range).collect::<Vec<_>>().join(",")
 }
 
+/// Says whether a `once` hold completed its run, after its cause.
+pub(crate) fn run_result(done: Option<bool>) -> &'static str {
+    match done {
+        Some(true) => ", run completed",
+        Some(false) => ", run incomplete",
+        None => "",
+    }
+}
+
 /// The operator who ended a hold, and the reason.
 pub(crate) fn by_whom(by: Option<&str>, reason: Option<&str>) -> String {
     match (by, reason) {

@@ -8,6 +8,7 @@ use holdfast_core::{
 use super::{Attempt, Model, ORIGINS_MAX, State, rejection_for};
 use crate::rules::cycles::Party;
 use crate::rules::options::OptionsExt;
+use crate::rules::periods::Call;
 
 impl Model {
     pub(super) fn acquire(
@@ -17,16 +18,17 @@ impl Model {
         session: Option<SessionId>,
         options: HoldOptions,
         is_campaign: bool,
+        call: Option<Call>,
     ) -> Outcome {
         self.attempts.retain(|attempt| attempt.asked.key != new.key || attempt.is_known(self.now));
         if let Some(run) = self.dismissed_by(&new.key)
             && options.period_ms().is_some()
             && self.find_live(&new.key).is_none()
         {
-            return Err(run.rejection_for(self.now));
+            return Err(self.rejection_by(run, call));
         }
         let Some(at) = self.find(&new.key).filter(|_| !self.may_restart(&new.key)) else {
-            return self.acquire_new(new, share, session, options, is_campaign);
+            return self.acquire_new(new, share, session, options, is_campaign, call);
         };
         if self.attempts[at].is_releasing() {
             return Err(Rejection::LeaseReleased);
@@ -75,10 +77,11 @@ impl Model {
         session: Option<SessionId>,
         options: HoldOptions,
         is_campaign: bool,
+        call: Option<Call>,
     ) -> Outcome {
         self.check_owned(&new.lock)?;
-        if let Some(done) = self.done_of(&new.lock).filter(|_| options.period_ms().is_some()) {
-            return Err(done.rejection_for(self.now));
+        if let Some(done) = self.covering_run(&new.lock, call).filter(|_| options.period_ms().is_some()) {
+            return Err(self.rejection_by(done, call));
         }
         let is_used = self.is_used(&new.lock);
         if is_used && self.limit(&new.lock) != share.limit() {
@@ -112,6 +115,7 @@ impl Model {
             session,
             options,
             is_campaign,
+            call,
             origins,
             state,
         });

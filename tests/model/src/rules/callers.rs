@@ -24,7 +24,9 @@ impl Model {
         let mut op = op.clone();
         let owner = match &mut op {
             Op::Acquire(new) | Op::AcquireShare(new, _) | Op::AcquireInSession(new, ..) => &mut new.owner,
-            Op::AcquireWithOptions(new) | Op::Campaign(new) => &mut new.acquire.owner,
+            Op::AcquireWithOptions(new) | Op::Campaign(new) | Op::AcquireRun(new, _) => {
+                &mut new.acquire.owner
+            }
             Op::AcquireMany(new) => &mut new.owner,
             Op::OpenSession { owner, .. } => owner,
             Op::Transact(transaction) | Op::TransactWithQuota { transaction, .. } => {

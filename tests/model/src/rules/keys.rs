@@ -258,6 +258,7 @@ impl Model {
     fn emit_of_redis_lock(&mut self, key: &Key, redis_lock: &RedisLock, what: EventKind) {
         self.seq += 1;
         self.record(Event {
+            run: None,
             seq: self.seq,
             at: ClusterTime(self.now),
             lock: key.display_name(),

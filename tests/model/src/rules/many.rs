@@ -101,6 +101,7 @@ impl Model {
                 session: None,
                 options: holdfast_core::HoldOptions::default(),
                 is_campaign: false,
+                call: None,
                 origins,
                 state: State::Waits { since: self.now, until: self.now + new.wait.ms() },
             });

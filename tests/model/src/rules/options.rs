@@ -4,6 +4,7 @@ use holdfast_core::{
     AttemptKey, Cause, ClusterVersion, CommandOutput, Fence, HoldOptions, LockName, Outcome, Owner, Rejection,
 };
 
+use crate::rules::periods::Call;
 use crate::rules::{Attempt, Model, State, TOMBSTONE_TTL_MS};
 
 /// A lock delay, during which the lock is not granted.
@@ -20,6 +21,8 @@ pub(crate) struct Done {
     pub(crate) fence: u64,
     pub(crate) at: u64,
     pub(crate) until: u64,
+    /// The calls before this Unix time are covered.
+    covers: Option<u64>,
 }
 
 /// A run's dismissal of a `once` attempt.
@@ -30,12 +33,19 @@ pub(crate) struct Dismissal {
 }
 
 impl Done {
-    pub(crate) fn rejection_for(&self, now: u64) -> Rejection {
-        Rejection::AlreadyDone {
-            owner: self.owner.clone(),
-            fence: Fence(self.fence),
-            next_in_ms: self.until.saturating_sub(now),
-            done_ms_ago: now - self.at,
+    fn is_for(&self, since: u64, call: Option<Call>) -> bool {
+        match (call, self.covers) {
+            (Some(call), Some(covers)) => call.unix_ms < covers && call.cluster_ms < self.until,
+            _ => since < self.until,
+        }
+    }
+
+    pub(crate) fn next_in_ms(&self, now: u64, unix_ms: Option<u64>) -> u64 {
+        match (unix_ms, self.covers) {
+            (Some(unix_ms), Some(covers)) => {
+                covers.saturating_sub(unix_ms).min(self.until.saturating_sub(now))
+            }
+            _ => self.until.saturating_sub(now),
         }
     }
 }
@@ -58,6 +68,22 @@ impl Model {
 
     pub(crate) fn done_of(&self, lock: &LockName) -> Option<&Done> {
         self.done.iter().find(|done| done.lock == *lock)
+    }
+
+    pub(crate) fn covering_run(&self, lock: &LockName, call: Option<Call>) -> Option<&Done> {
+        let is_kept =
+            |run: &&Done| call.is_some() && run.lock == *lock && self.now < run.at + TOMBSTONE_TTL_MS;
+        let mut runs = self.done_of(lock).into_iter().chain(self.slow.iter().filter(is_kept));
+        runs.find(|run| run.is_for(self.now, call))
+    }
+
+    pub(crate) fn rejection_by(&self, run: &Done, call: Option<Call>) -> Rejection {
+        Rejection::AlreadyDone {
+            owner: run.owner.clone(),
+            fence: Fence(run.fence),
+            next_in_ms: run.next_in_ms(self.now, call.and(self.unix_ms_at(self.now))),
+            done_ms_ago: self.now - run.at,
+        }
     }
 
     pub(crate) fn next_cooldown_end(&self) -> Option<u64> {
@@ -126,24 +152,40 @@ impl Model {
     }
 
     fn complete_run(&mut self, at: usize, until: u64) {
-        let Attempt { asked, .. } = self.attempts[at].clone();
-        let State::Holds(hold) = &self.attempts[at].state else { panic!("it holds") };
-        let run =
-            Done { lock: asked.lock.clone(), owner: asked.owner, fence: hold.fence, at: self.now, until };
+        let Attempt { asked, call, .. } = self.attempts[at].clone();
+        let is_timed = self.version >= ClusterVersion::CALL_TIMES;
+        let State::Holds(hold) = &mut self.attempts[at].state else { panic!("it holds") };
+        hold.has_completed = is_timed;
+        let (granted_at, covers) =
+            (hold.granted_at, hold.period.map(|period| period.ends.max(period.granted)));
+        let run = Done {
+            lock: asked.lock.clone(),
+            owner: asked.owner,
+            fence: hold.fence,
+            at: self.now,
+            until,
+            covers,
+        };
         let is_slow = until <= self.now;
-        if (is_slow && self.version < ClusterVersion::DISMISSALS)
-            || self.done_of(&run.lock).is_some_and(|done| done.until > until)
-        {
+        let keeps_former =
+            self.done_of(&run.lock).is_some_and(|done| done.until > until && done.is_for(granted_at, call));
+        if (is_slow && self.version < ClusterVersion::DISMISSALS) || (keeps_former && !is_timed) {
             return;
         }
-        if !is_slow {
+        if !is_slow && !keeps_former {
             self.done.retain(|done| done.lock != run.lock);
             self.done.push(run.clone());
         }
+        self.incomplete.retain(|incomplete| incomplete.lock != run.lock);
+        if call.is_some() && (keeps_former || until < self.now + TOMBSTONE_TTL_MS) {
+            self.slow.retain(|slow| slow.lock != run.lock);
+            self.slow.push(run.clone());
+        }
         let others =
             self.attempts.iter().filter(|other| other.asked.lock == run.lock && other.asked.key != asked.key);
-        let standbys =
-            others.filter(|other| other.is_once() && other.waits_since().is_some_and(|since| since < until));
+        let standbys = others.filter(|other| {
+            other.is_once() && other.waits_since().is_some_and(|since| run.is_for(since, other.call))
+        });
         let mut standbys: Vec<_> = standbys.map(|standby| (standby.number, standby.asked.key)).collect();
         standbys.sort_unstable();
         for (_, key) in standbys {
@@ -169,10 +211,16 @@ impl Model {
     }
 
     pub(crate) fn clear_run(&mut self, lock: &LockName, fence: Fence) -> CommandOutput {
+        if self.incomplete_of(lock).is_some_and(|run| run.fence == fence.0) {
+            self.incomplete.retain(|run| run.lock != *lock);
+            return CommandOutput::Done;
+        }
         if self.done_of(lock).is_none_or(|done| done.fence != fence.0) {
             return CommandOutput::Left { count: 0 };
         }
         self.done.retain(|done| done.lock != *lock);
+        self.slow.retain(|run| run.lock != *lock);
+        self.incomplete.retain(|run| run.lock != *lock);
         self.dismissals.retain(|dismissal| dismissal.run.fence != fence.0);
         CommandOutput::Done
     }
@@ -180,7 +228,9 @@ impl Model {
     /// The run of a requeued attempt, if it was completed in the meantime.
     pub(crate) fn run_done_for(&self, at: usize) -> Option<Done> {
         let attempt = Some(&self.attempts[at]).filter(|attempt| attempt.is_once())?;
-        self.dismissed_by(&attempt.asked.key).or(self.done_of(&attempt.asked.lock)).cloned()
+        self.dismissed_by(&attempt.asked.key)
+            .or(self.covering_run(&attempt.asked.lock, attempt.call))
+            .cloned()
     }
 
     pub(crate) fn is_free_or_unused(&self, lock: &LockName, share: holdfast_core::Share) -> bool {

@@ -74,6 +74,7 @@ impl Model {
             session.map_or((asked_ttl, self.now + asked_ttl.ms()), |session| (session.ttl, session.deadline));
         let deadline = options.cap(self.now, deadline);
         let unclaimed_wait = from_queue.then_some((since, until));
+        let period = self.period_of(&self.attempts[at]);
         let (granted_at, number) = (self.now, self.fence);
         self.attempts[at].state = State::Holds(Hold {
             fence: number,
@@ -83,6 +84,8 @@ impl Model {
             metadata: metadata.clone(),
             unclaimed_wait,
             is_releasing: false,
+            has_completed: false,
+            period,
             slots: Slots::NONE,
         });
         self.number_permits();

@@ -34,6 +34,11 @@ impl Model {
         Some(epoch.max(former_epoch.saturating_sub(slow_ms / 2)))
     }
 
+    /// The Unix time of call times, which follows each correction immediately.
+    pub(crate) fn unix_ms_at(&self, now: u64) -> Option<u64> {
+        Some(self.unix_time.last_correction?.epoch + now)
+    }
+
     /// Below version 4, the first transaction makes the recorded wall clock final.
     pub(super) fn fix_epoch(&mut self) {
         let first = self.epoch_at(self.now).map(|epoch| Correction { at: self.now, former_epoch: 0, epoch });

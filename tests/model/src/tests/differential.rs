@@ -100,7 +100,15 @@ fn completed_runs(model: &Model, now: u64) -> Vec<(LockName, DoneView)> {
     let run_of = |name: LockName| {
         let done = model.done_of(&name).filter(|done| done.until > now)?;
         let (owner, fence) = (done.owner.clone(), holdfast_core::Fence(done.fence));
-        Some((name, DoneView { owner, fence, next_in_ms: done.until - now, done_ms_ago: now - done.at }))
+        Some((
+            name,
+            DoneView {
+                owner,
+                fence,
+                next_in_ms: done.next_in_ms(now, model.unix_ms_at(now)),
+                done_ms_ago: now - done.at,
+            },
+        ))
     };
     (0..LOCKS.len()).map(lock_name).filter_map(run_of).collect()
 }

@@ -156,7 +156,7 @@ impl Invariants {
     fn follow_outcomes(&mut self, batch: &Batch, applied: &Applied, table: &LockTable) {
         let now = table.now();
         for (op, outcome) in batch.ops.iter().map(Op::without_caller).zip(&applied.outcomes) {
-            if let Op::AcquireWithOptions(attempt) | Op::Campaign(attempt) = op {
+            if let Op::AcquireWithOptions(attempt) | Op::Campaign(attempt) | Op::AcquireRun(attempt, _) = op {
                 self.follow_grant(&attempt.acquire.key, outcome, now);
             }
             let (Op::Acquire(holdfast_core::Acquire { key, .. })

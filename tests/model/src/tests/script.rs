@@ -185,6 +185,8 @@ pub(crate) enum Action {
     AsCaller(Caller, Box<Action>),
     /// Sends an acquire with options as a campaign, once the cluster version allows that. Other actions are unchanged.
     AsCampaign(Box<Action>),
+    /// Sends an acquire with options with the duration of its call, once the cluster version allows that.
+    Timed(u64, Box<Action>),
 }
 
 /// Identifies a multi-lock attempt: an ordered subset of the locks, and a person, who reuses their single-lock token.
@@ -446,6 +448,12 @@ impl Action {
             Self::AsCampaign(action) => match action.op(model) {
                 Op::AcquireWithOptions(attempt) if model.version >= ClusterVersion::CAMPAIGNS => {
                     Op::Campaign(attempt)
+                }
+                op => op,
+            },
+            Self::Timed(elapsed_ms, action) => match action.op(model) {
+                Op::AcquireWithOptions(attempt) if model.version >= ClusterVersion::CALL_TIMES => {
+                    Op::AcquireRun(attempt, *elapsed_ms)
                 }
                 op => op,
             },

@@ -22,7 +22,9 @@ pub(crate) fn wanted(op: &Op) -> impl Iterator<Item = Requested<'_>> {
         Op::AcquireShare(acquire, share) | Op::AcquireInSession(acquire, share, _) => {
             (Some((acquire, *share)), None)
         }
-        Op::AcquireWithOptions(on) | Op::Campaign(on) => (Some((&on.acquire, on.share)), None),
+        Op::AcquireWithOptions(on) | Op::Campaign(on) | Op::AcquireRun(on, _) => {
+            (Some((&on.acquire, on.share)), None)
+        }
         Op::AcquireMany(many) => (None, Some(many)),
         _ => (None, None),
     };
@@ -61,7 +63,7 @@ impl<'a> Asked<'a> {
                 Op::AcquireInSession(acquire, _, session) => {
                     asked.sessions.insert(acquire.key, session.id);
                 }
-                Op::AcquireWithOptions(on) | Op::Campaign(on) => {
+                Op::AcquireWithOptions(on) | Op::Campaign(on) | Op::AcquireRun(on, _) => {
                     asked.options.insert(on.acquire.key, on.options);
                     asked.sessions.extend(on.session.map(|session| (on.acquire.key, session.id)));
                 }

@@ -63,7 +63,10 @@ impl Model<'_> {
                 ) => {
                     vec![(&acquire.lock, grant.fence.0)]
                 }
-                (Op::AcquireWithOptions(on) | Op::Campaign(on), Ok(CommandOutput::Granted(grant))) => {
+                (
+                    Op::AcquireWithOptions(on) | Op::Campaign(on) | Op::AcquireRun(on, _),
+                    Ok(CommandOutput::Granted(grant)),
+                ) => {
                     vec![(&on.acquire.lock, grant.fence.0)]
                 }
                 _ => continue,

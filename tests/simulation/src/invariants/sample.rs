@@ -85,6 +85,7 @@ fn event(number: u8, what: EventKind) -> Event {
         share: Share::Exclusive,
         what,
         by: None,
+        run: None,
         slots: Slots::NONE,
     }
 }

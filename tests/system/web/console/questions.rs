@@ -162,6 +162,12 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.shows("#detail", &["only if this run fails", "1. b", "standby"]).await;
     post(&client, "/v1/locks/daily/release", json!({"token": run.token, "done": true})).await;
     page.shows("#detail", &["was completed by a", "may start in 23h", "History", "a released"]).await;
+    page.shows("#detail", &["run completed"]).await;
+
+    let failed = attempt("weekly", "a").once_ms(86_400_000);
+    hold(&client, &failed).await;
+    post(&client, "/v1/locks/weekly/release", json!({"token": failed.token})).await;
+    page.shows_lock("weekly", &["a released", "run incomplete"]).await;
 
     hold(&client, &attempt("overrun", "a").once_ms(1)).await;
     page.shows_lock("overrun", &["longer than its period"]).await;

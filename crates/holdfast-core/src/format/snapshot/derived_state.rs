@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use super::SnapshotReader;
 use crate::comparison::{Difference, compare, compare_fields};
 use crate::table::{CurrentEntry, Indexes, LockTable};
+use crate::values::ids::Ticket;
 use crate::values::text::LockName;
 
 impl LockTable {
@@ -26,10 +27,20 @@ impl LockTable {
 
     fn compare_with(&self, rebuilt: &Self) -> Result<(), Difference> {
         compare("head_blocked", &self.queues_to_serve(), &rebuilt.queues_to_serve())?;
+        compare("periods", &self.stale_tickets(), &Vec::new())?;
         compare_fields! { self, rebuilt;
             equal: now, cluster, counters, locks, activity;
-            nested: many, tombstones, dismissals, sessions, keys, callers, history, indexes, entry;
+            nested: many, tombstones, dismissals, periods, sessions, keys, callers, history, indexes, entry;
         }
+    }
+
+    /// The tickets in `periods` that belong to no hold or waiter, and so would never be removed.
+    fn stale_tickets(&self) -> Vec<&Ticket> {
+        let holds = self.locks.values().flat_map(|lock| lock.holders.iter()).map(|hold| hold.ticket);
+        let waiters = self.locks.values().flat_map(|lock| lock.waiters()).map(|waiter| waiter.ticket);
+        let live: BTreeSet<_> = holds.chain(waiters).collect();
+        let tickets = self.periods.attempts.keys().chain(self.periods.completed.keys());
+        tickets.filter(|ticket| !live.contains(ticket)).collect()
     }
 
     /// The locks in `head_blocked` that matter. Serving a lock has no effect while it has no present waiter, or while a

@@ -9,13 +9,14 @@ use super::restore::restore;
 use super::{Body, Header, RECORD_LEN_MAX, Record, SnapshotError};
 use crate::events::event::{Event, EventKind};
 use crate::keys::space::KeySpace;
+use crate::locks::cooldown::Done;
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLock;
 use crate::planted::if_planted;
 use crate::table::LockTable;
 use crate::transactions::entry::{Entry, EntryExtras};
 use crate::transactions::key::Key;
-use crate::values::ids::AttemptKey;
+use crate::values::ids::{AttemptKey, Ticket};
 use crate::values::owner_pool::OwnerPool;
 use crate::values::slots::Slots;
 use crate::values::text::LockName;
@@ -71,13 +72,13 @@ impl SnapshotReader {
         let body = &mut self.body;
         match decode(record)? {
             Record::Header(_) => return Err(SnapshotError::Malformed),
-            Record::Lock(name, lock) => self.take_lock(name, lock, Vec::new())?,
-            Record::LockWithSlots(name, lock, slots) => self.take_lock(name, lock, slots)?,
-            Record::LockWithCampaigns(name, mut lock, slots, campaigns) => {
-                for ticket in campaigns {
-                    Arc::make_mut(&mut lock).restore_campaign(ticket).ok_or(SnapshotError::Malformed)?;
-                }
-                self.take_lock(name, lock, slots)?;
+            Record::Lock(name, lock) => self.take_lock(name, lock, Vec::new(), &[], None)?,
+            Record::LockWithSlots(name, lock, slots) => self.take_lock(name, lock, slots, &[], None)?,
+            Record::LockWithCampaigns(name, lock, slots, campaigns) => {
+                self.take_lock(name, lock, slots, &campaigns, None)?
+            }
+            Record::LockWithTimedRun(name, lock, slots, campaigns, covers_unix_ms) => {
+                self.take_lock(name, lock, slots, &campaigns, Some(covers_unix_ms))?
             }
             Record::Tombstone(key, tombstone) => drop(body.tombstones.insert(key, tombstone)),
             Record::MultiLock(key, many) => self.take_multi_lock(key, many),
@@ -85,6 +86,9 @@ impl SnapshotReader {
             Record::EndedSession(id, ended) => drop(body.ended_sessions.insert(id, ended)),
             Record::Event(event) => self.take_event(event),
             Record::EventWithSlots(event, slots) => self.take_event(Event { slots, ..event }),
+            Record::EventWithRun(event, slots, run) => {
+                self.take_event(Event { slots, run: Some(run), ..event })
+            }
             Record::FenceAdvanceSince(unix_ms) => body.fence_advance_since_ms = Some(unix_ms),
             Record::Forced(id, holds) => drop(body.forced.insert(id, holds)),
             Record::HoldLimit(caller, limit) => drop(body.hold_limits.insert(caller, limit)),
@@ -102,6 +106,16 @@ impl SnapshotReader {
             Record::Original(key, original) => drop(body.originals.insert(key, original)),
             Record::DismissedAttempt(key, attempt) => drop(body.dismissed_attempts.insert(key, attempt)),
             Record::DismissingRun(fence, run) => drop(body.dismissing_runs.insert(fence, run)),
+            Record::TimedDismissingRun(fence, mut run, covers_unix_ms) => {
+                run.done.covers_unix_ms = Some(covers_unix_ms);
+                body.dismissing_runs.insert(fence, run);
+            }
+            Record::TimedAttempt(ticket, attempt) => drop(body.timed_attempts.insert(ticket, attempt)),
+            Record::CompletedHold(ticket, ()) => drop(body.completed_holds.insert(ticket, ())),
+            Record::IncompleteRun(name, run) => drop(body.incomplete_runs.insert(name, run)),
+            Record::SlowRun(name, done, covers_unix_ms) => {
+                drop(body.slow_runs.insert(name, Done { covers_unix_ms, ..done }))
+            }
         }
         Ok(())
     }
@@ -111,12 +125,17 @@ impl SnapshotReader {
         name: LockName,
         mut lock: Arc<Lock>,
         slots: Vec<Slots>,
+        campaigns: &[Ticket],
+        covers_unix_ms: Option<u64>,
     ) -> Result<(), SnapshotError> {
         if !lock.is_in_order() {
             return Err(SnapshotError::Malformed);
         }
         let mut slots = slots.into_iter();
         let record = Arc::make_mut(&mut lock);
+        for ticket in campaigns {
+            record.restore_campaign(*ticket).ok_or(SnapshotError::Malformed)?;
+        }
         for hold in record.holders.iter_mut() {
             self.owners.intern_unbounded(&mut hold.owner);
             hold.set_slots(slots.next().unwrap_or_default());
@@ -125,6 +144,7 @@ impl SnapshotReader {
         if let Some(done) = record.extras.get_mut().and_then(|extras| extras.cooldown.as_mut()?.done.as_mut())
         {
             self.owners.intern_unbounded(&mut done.owner);
+            done.covers_unix_ms = covers_unix_ms;
         }
         self.body.locks.insert(name, lock);
         Ok(())

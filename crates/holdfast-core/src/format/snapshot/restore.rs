@@ -9,6 +9,7 @@ use crate::locks::dismissals::Dismissals;
 use crate::locks::lock::Lock;
 use crate::locks::many::MultiLockIndex;
 use crate::locks::memory::{hold_bytes, session_bytes, waiter_bytes};
+use crate::locks::periods::{Periods, RunRecords};
 use crate::locks::tombstone::{TombstoneMap, Tombstones};
 use crate::planted::if_planted;
 use crate::rules::planted_bugs::lose_lock_state;
@@ -52,6 +53,12 @@ pub(super) fn restore(header: Header, body: Body, keys: KeySpace) -> Option<Lock
             TombstoneMap::restore(body.dismissed_attempts),
             TombstoneMap::restore(body.dismissing_runs),
         ),
+        periods: Periods {
+            attempts: body.timed_attempts,
+            completed: body.completed_holds,
+            incomplete: RunRecords::restore(body.incomplete_runs),
+            slow: RunRecords::restore(body.slow_runs),
+        },
         sessions,
         keys,
         callers: Callers { hold_limits: body.hold_limits, ..Callers::default() },

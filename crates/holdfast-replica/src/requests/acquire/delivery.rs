@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use holdfast_core::{AttemptKey, AttemptRef, AttemptState, LockName, LockTable, Op, Origin, Wait};
+use holdfast_core::{
+    AttemptKey, AttemptRef, AttemptState, LockName, LockTable, Op, Origin, PeriodStart, Wait,
+};
 use openraft_rt::{Instant as _, Select2};
 
 use crate::apply::waiters::Notices;
@@ -50,6 +52,7 @@ pub(super) struct AcquireCall<R: Runtime> {
     pub(super) origin: Origin,
     deadline: R::Instant,
     pub(super) may_wait: bool,
+    pub(super) period_start: PeriodStart,
     is_armed: bool,
 }
 
@@ -86,7 +89,19 @@ impl<R: Runtime> AcquireCall<R> {
         let deadline = R::Instant::now() + Duration::from_millis(wait.ms()) + CALL_TIMEOUT;
         let may_wait = wait.ms() > 0;
         let notices = may_wait.then(|| inner.effects.waiters.register(key, lock.clone(), call));
-        (Self { inner, lock, key, origin, deadline, may_wait, is_armed: true }, notices)
+        (
+            Self {
+                inner,
+                lock,
+                key,
+                origin,
+                deadline,
+                may_wait,
+                period_start: PeriodStart::Grant,
+                is_armed: true,
+            },
+            notices,
+        )
     }
 
     /// Runs a part of the call until it ends, the deadline passes, or the node drains. `work` is pinned by the caller,

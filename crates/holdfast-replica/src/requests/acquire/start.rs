@@ -6,18 +6,20 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use holdfast_core::{
     Acquire, AcquireMany, AcquireWithOptions, AttemptRef, ClusterVersion, CommandOutput, Grant, ManyGrant,
-    Op, Share, WaitKind,
+    Op, PeriodStart, Share, WaitKind,
 };
+use openraft_rt::Instant as _;
 
 use super::delivery::{AcquireCall, Delivery, Undelivered as _};
 use super::target::{OneLock, Target};
 use super::wait::wait_in_queue;
 use crate::apply::waiters::Notices;
-use crate::propose::error::CallFailure;
+use crate::propose::error::{CallFailure, RequestError};
 use crate::propose::queue::{Mode, ProposalResult};
 use crate::requests::calls::{Attempt, ManyAttempt, WaitOutcome};
-use crate::requests::components::Components;
+use crate::requests::components::{COMMIT_TIME_MIN, Components};
 use crate::runtime::env::Runtime;
+use crate::runtime::settings::CALL_TIMEOUT;
 
 /// The state of an acquire after its command is committed.
 pub enum AcquireState<G = Grant> {
@@ -47,12 +49,34 @@ pub(crate) async fn start_one<R: Runtime>(
     inner.check_serving()?;
     inner.check_may_add_state()?;
     let attempt_ref = AttemptRef { lock: attempt.lock.clone(), key: attempt.key };
-    let (call, notices) = AcquireCall::begin(inner, attempt_ref, attempt.wait);
-    let op = command_of(attempt, &call);
+    let (mut call, notices) = AcquireCall::begin(inner, attempt_ref, attempt.wait);
+    let is_timed = attempt.kind == WaitKind::Lock
+        && attempt.options.period_ms().is_some()
+        && call.inner.effects.version.get() >= ClusterVersion::CALL_TIMES;
+    let mut elapsed_ms = attempt.elapsed_ms.filter(|_| is_timed);
+    if let Some(elapsed_ms) = &mut elapsed_ms {
+        let checked = call.with_deadline(Box::pin(check_unix_time(&call.inner)).as_mut()).await;
+        *elapsed_ms = elapsed_ms.saturating_add(checked.inspect_err(|_| call.disarm())?);
+        call.period_start = PeriodStart::FirstCall;
+    }
+    let op = command_of(attempt, elapsed_ms, &call);
     start(call, &op, notices, OneLock).await
 }
 
-fn command_of<R: Runtime>(attempt: Attempt, call: &AcquireCall<R>) -> Op {
+/// Corrects the cluster's Unix time, which falls behind in an outage. Returns how long that took, in milliseconds.
+async fn check_unix_time<R: Runtime>(inner: &Components<R>) -> Result<u64, CallFailure> {
+    let started = R::Instant::now();
+    let check = async {
+        let doubts_epoch = inner.read_linearizable(|table, now| inner.doubts_epoch(table, now)).await?;
+        // A node that cannot apply entries leaves the correction to the leader.
+        if doubts_epoch && !inner.read_ahead.is_needed() { inner.correct_epoch().await } else { Ok(()) }
+    };
+    let checked = R::timeout(CALL_TIMEOUT - COMMIT_TIME_MIN, check).await;
+    checked.map_err(|_| RequestError::NoLeader("timed out waiting for a response".into()))??;
+    Ok(u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX))
+}
+
+fn command_of<R: Runtime>(attempt: Attempt, elapsed_ms: Option<u64>, call: &AcquireCall<R>) -> Op {
     let acquire = Acquire {
         lock: attempt.lock,
         key: attempt.key,
@@ -68,7 +92,11 @@ fn command_of<R: Runtime>(attempt: Attempt, call: &AcquireCall<R>) -> Op {
             Op::Campaign(Box::new(AcquireWithOptions { acquire, share, session, options }))
         }
         _ if !options.is_plain() => {
-            Op::AcquireWithOptions(Box::new(AcquireWithOptions { acquire, share, session, options }))
+            let attempt = Box::new(AcquireWithOptions { acquire, share, session, options });
+            match elapsed_ms {
+                Some(elapsed_ms) => Op::AcquireRun(attempt, elapsed_ms),
+                None => Op::AcquireWithOptions(attempt),
+            }
         }
         (Some(session), share) => Op::AcquireInSession(acquire, share, session),
         (None, Share::Exclusive) => Op::Acquire(acquire),

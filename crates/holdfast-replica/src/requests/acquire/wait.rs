@@ -98,7 +98,7 @@ fn outcome_of<R: Runtime>(cause: Cause, call: &AcquireCall<R>, table: &LockTable
     let rejection = match cause {
         Cause::WaitTimeout => None,
         // The table may have forgotten the run by now. The attempt has left the queue anyway.
-        Cause::AlreadyDone => table.dismissal(&call.lock, &call.key),
+        Cause::AlreadyDone => table.dismissal(&call.lock, &call.key, call.period_start),
         Cause::LimitChanged => Some(Rejection::LimitConflict { limit: table.limit_of(&call.lock) }),
         Cause::QuotaFull => Some(table.quota_rejection(&call.key)),
         Cause::WrongCluster => Some(Rejection::WrongCluster { lock: call.lock.clone() }),

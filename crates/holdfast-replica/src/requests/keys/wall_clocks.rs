@@ -1,4 +1,4 @@
-//! Keeps the Unix time of the key space close to the wall clocks of a quorum.
+//! Keeps the Unix time of the key space and of `once` periods close to the wall clocks of a quorum.
 //!
 //! Cluster time stops without a leader, and wall clocks can jump or drift. A node notices both by comparing with its
 //! own wall clock. That clock may be the wrong one, so the node then asks the voters.
@@ -85,7 +85,7 @@ pub(crate) async fn follow<R: Runtime>(components: Weak<Components<R>>) {
 
 impl<R: Runtime> Components<R> {
     /// Whether the Unix time and this node's wall clock have moved apart since its last check.
-    pub(super) fn doubts_epoch(&self, table: &LockTable, now: ClusterTime) -> bool {
+    pub(crate) fn doubts_epoch(&self, table: &LockTable, now: ClusterTime) -> bool {
         if table.version() < ClusterVersion::QUORUM_TIME {
             return false;
         }
@@ -96,7 +96,7 @@ impl<R: Runtime> Components<R> {
     }
 
     /// Compares the Unix time with the wall clocks of a quorum, and commits a correction if it differs.
-    pub(super) async fn correct_epoch(&self) -> Result<(), RequestError> {
+    pub(crate) async fn correct_epoch(&self) -> Result<(), RequestError> {
         let check = &self.wall_clock_check;
         let count_before = check.count.load(Ordering::Relaxed);
         let _running = check.running.lock().await;

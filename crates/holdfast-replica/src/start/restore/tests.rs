@@ -133,7 +133,7 @@ fn restored_digests(holds: RestoredHolds) -> String {
         let config = reseed::<TokioRuntime>(&mut table, &backup, 1, initial_config().members, holds).unwrap();
         format!("{name}: cluster {}, digest {:016x}\n", config.cluster, table.digest())
     };
-    let formats = ["1", "2", "3", "3-keys", "3-prefixes", "4", "5-move", "6", "7", "8"].map(|format| {
+    let formats = ["1", "2", "3", "3-keys", "3-prefixes", "4", "5-move", "6", "7", "8", "9"].map(|format| {
         let (name, mut reader) = (format!("format-{format}"), SnapshotReader::default());
         reader.push(&fixture(&format!("../holdfast-core/tests/fixtures/{name}.snapshot"))).unwrap();
         restore(&name, reader.finish().unwrap())

@@ -1,7 +1,7 @@
 //! The format of the history store's blocks.
 
 use bytes::Bytes;
-use holdfast_core::{Cause, Fence, Intervention, LockName, Owner, Share, Slots};
+use holdfast_core::{Cause, Fence, Intervention, LockName, Owner, Run, Share, Slots};
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,8 @@ const FORMAT_WITH_SLOTS: u8 = 2;
 /// From cluster version 5 on: a block with only the horizon, the time since which every lock's newest ending is
 /// retained.
 const FORMAT_HORIZON: u8 = 3;
+/// From cluster version 9 on: each hold is followed by whether it completed its run, and by its slots.
+const FORMAT_WITH_RUNS: u8 = 4;
 
 /// A hold that has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,12 +39,15 @@ pub struct PastHold {
     pub by: Option<Intervention>,
     /// When it ended, in Unix milliseconds by the leader's wall clock. For display only.
     pub unix_ms: Option<u64>,
+    /// Whether a `once` hold completed its run.
+    #[serde(skip)]
+    pub run: Option<Run>,
 }
 
 impl PastHold {
     /// About how many bytes it takes in a block.
     pub(super) fn stored_len(&self) -> u16 {
-        let len = postcard::serialize_with_flavor(&(self, &self.slots), Size::default());
+        let len = postcard::serialize_with_flavor(&(self, self.run, &self.slots), Size::default());
         len.map_or(BLOCK_LEN_MAX, |len: usize| len.min(BLOCK_LEN_MAX)) as u16
     }
 }
@@ -59,12 +64,21 @@ pub(super) fn read_horizon(block: &[u8]) -> Option<u64> {
 pub(super) fn blocks_of(holds: impl Iterator<Item = PastHold>) -> Vec<(u64, Bytes)> {
     let mut blocks: Vec<(u64, Vec<u8>)> = Vec::new();
     let holds: Vec<_> = holds.collect();
-    let format = if holds.iter().all(|hold| hold.slots.is_empty()) { FORMAT } else { FORMAT_WITH_SLOTS };
+    let format = if holds.iter().any(|hold| hold.run.is_some()) {
+        FORMAT_WITH_RUNS
+    } else if holds.iter().any(|hold| !hold.slots.is_empty()) {
+        FORMAT_WITH_SLOTS
+    } else {
+        FORMAT
+    };
     let mut record = Vec::new();
     for hold in holds {
         record.clear();
         record = encode_after(record, &hold);
-        if format == FORMAT_WITH_SLOTS {
+        if format == FORMAT_WITH_RUNS {
+            record = encode_after(record, &hold.run);
+        }
+        if format != FORMAT {
             // Slots with so many gaps that they would overflow a block are left out.
             let slots = Some(encode(&hold.slots)).filter(|slots| record.len() + slots.len() < BLOCK_LEN_MAX);
             record.extend(slots.unwrap_or_else(|| encode(&Slots::NONE)));
@@ -101,6 +115,11 @@ pub(super) fn read_block(block: &[u8]) -> Vec<PastHold> {
             let ((hold, slots), tail) = postcard::take_from_bytes::<(PastHold, Slots)>(bytes).ok()?;
             Some((PastHold { slots, ..hold }, tail))
         }
+        FORMAT_WITH_RUNS => {
+            let ((hold, run, slots), tail) =
+                postcard::take_from_bytes::<(PastHold, Option<Run>, Slots)>(bytes).ok()?;
+            Some((PastHold { slots, run, ..hold }, tail))
+        }
         _ => None,
     };
     let mut holds = Vec::new();
@@ -127,6 +146,7 @@ mod tests {
             cause: Cause::Expired,
             by: None,
             unix_ms: Some(1_700_000_000_000),
+            run: None,
         }
     }
 
@@ -144,6 +164,18 @@ mod tests {
         let blocks = blocks_of(holds.iter().cloned());
         assert_eq!(read_block(&blocks[0].1), [hold(1, 9), holds[1].clone(), hold(2, 9)]);
         assert_eq!(blocks_of([hold(1, 9)].into_iter())[0].1[0], FORMAT);
+    }
+
+    #[test]
+    fn a_block_keeps_whether_each_hold_completed_its_run() {
+        let slots: Slots = [0, 2].into_iter().collect();
+        let holds = [None, Some(Run::Incomplete), Some(Run::Done)].map(|run| PastHold {
+            run,
+            slots: slots.clone(),
+            ..hold(1, 9)
+        });
+        let blocks = blocks_of(holds.iter().cloned());
+        assert_eq!(read_block(&blocks[0].1), holds);
     }
 
     #[test]

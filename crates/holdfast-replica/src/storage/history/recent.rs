@@ -48,6 +48,7 @@ impl RecentEvents {
             cause,
             by: event.by.as_deref().cloned(),
             unix_ms: self.wall_clock.at(event.at),
+            run: event.run,
         })
     }
 

@@ -200,7 +200,8 @@ fn history_text(page: &PastHolds) -> String {
     }
     let mut rows = vec![print::row(["FENCE", "OWNER", "HELD FOR", "ENDED", "ENDED AT"])];
     rows.extend(page.endings.iter().map(|hold: &PastHold| {
-        let ended = format!("{}{}", hold.ended, print::by_whom(hold.by.as_deref(), hold.reason.as_deref()));
+        let by = print::by_whom(hold.by.as_deref(), hold.reason.as_deref());
+        let ended = format!("{}{}{by}", hold.ended, print::run_result(hold.done));
         let (fence, held) = (hold.fence.to_string(), duration::text(hold.held_ms));
         print::row([
             &fence,

@@ -118,10 +118,8 @@ fn current_run(args: &ClearRunArgs, name: &str) -> Result<CompletedRun, Failure>
             format!("{name:?} has no completed run{which}. `holdfast runs` lists the runs that exist");
         return Err(Failure::new(LOST, message));
     };
-    let mut run = CompletedRun::default();
-    (run.name, run.owner, run.fence) = (name.into(), done.owner, done.fence);
-    (run.next_in_ms, run.done_ms_ago) = (done.next_in_ms, done.done_ms_ago);
-    Ok(run)
+    let (next_in_ms, done_ms_ago) = (done.next_in_ms, done.done_ms_ago);
+    Ok(CompletedRun { name: name.into(), owner: done.owner, fence: done.fence, next_in_ms, done_ms_ago })
 }
 
 /// Chooses the maximum fence first, so that no step or retry can clear a run that starts later.

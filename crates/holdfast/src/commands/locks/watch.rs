@@ -66,7 +66,8 @@ fn event_line(kind: &str, event: &LockEvent) -> String {
     let cause = cause.as_deref().filter(|cause| *cause != kind);
     let cause = cause.map(|cause| format!(", {cause}")).unwrap_or_default();
     format!(
-        "{seq}  {kind}  {name}  {owner}{fence}{held}{cause}{}",
+        "{seq}  {kind}  {name}  {owner}{fence}{held}{cause}{}{}",
+        print::run_result(event.done),
         print::by_whom(by.as_deref(), reason.as_deref())
     )
 }

@@ -121,6 +121,7 @@ impl fmt::Display for Action {
             Self::Retry(_) | Self::Transact(_) | Self::Unreserve { .. } | Self::ForceEndSession { .. } => {
                 write!(f, "{self:?}")
             }
+            Self::Timed(elapsed_ms, action) => write!(f, "{action}, called {elapsed_ms} ms ago"),
             Self::AsCampaign(action) => write!(f, "{action} as a campaign"),
             Self::AsCaller(caller, action) => write!(f, "{action} as {caller:?}"),
             Self::Migrate { choice, import } => {

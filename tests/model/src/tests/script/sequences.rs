@@ -7,6 +7,7 @@ use holdfast_core::{NODE_HEARTBEAT_MS, Origin, Share};
 use proptest::prelude::*;
 
 use super::retry::{Retry, retries};
+use super::strategies::durations;
 use super::{Action, LOCKS, ManyTarget, PEOPLE, SessionUse, Step, Target, WAITS, When};
 
 /// The lock that every person requests exclusively.
@@ -23,12 +24,15 @@ struct Choices {
     is_multi_lock: bool,
     origin: Origin,
     retry: Retry,
+    /// How long ago the calls of a take-over began.
+    durations: [u64; 3],
 }
 
 pub(super) fn sequences() -> impl Strategy<Value = Vec<Step>> {
-    const KINDS: [fn(&Choices) -> Vec<Step>; 8] = [
+    const KINDS: [fn(&Choices) -> Vec<Step>; 9] = [
         Choices::cleared_run,
         Choices::slow_run,
+        Choices::take_over,
         Choices::revoked_session_hold,
         Choices::hand_over,
         Choices::deadlock,
@@ -37,12 +41,19 @@ pub(super) fn sequences() -> impl Strategy<Value = Vec<Step>> {
         Choices::retry_after_node_failure,
     ];
     let people = Just(Vec::from_iter(0..PEOPLE.len())).prop_shuffle();
-    (0..KINDS.len(), people, 0..PLAIN, any::<bool>(), 1..=3_u64, retries()).prop_map(
-        |(kind, people, lock, is_multi_lock, node, retry)| {
-            let origin = Origin { node, boot: 1, call: 1 };
-            KINDS[kind](&Choices { people, lock, is_multi_lock, origin, retry })
-        },
+    (
+        0..KINDS.len(),
+        people,
+        0..PLAIN,
+        any::<bool>(),
+        1..=3_u64,
+        retries(),
+        [durations(), durations(), durations()],
     )
+        .prop_map(|(kind, people, lock, is_multi_lock, node, retry, durations)| {
+            let origin = Origin { node, boot: 1, call: 1 };
+            KINDS[kind](&Choices { people, lock, is_multi_lock, origin, retry, durations })
+        })
 }
 
 impl Choices {
@@ -68,6 +79,32 @@ impl Choices {
         steps.push(Step { when: When::After(holder.options(0).period_ms().unwrap()), actions: completion });
         steps.extend(in_quick_succession([self.acquire(standby, None), self.wait(standby, self.lock)]));
         steps
+    }
+
+    /// The first holder fails, and a standby completes the run. A third call arrives around the end of the period.
+    fn take_over(&self) -> Vec<Step> {
+        // With the options of the next person, the first attempt has the same period as the second.
+        let [first, second, third] = [1, 2, 4].map(|person| Target { lock: 1, person });
+        let timed = |at: usize, who, conflict| {
+            let origin = self.origin;
+            let acquire = Action::Acquire {
+                who,
+                session: None,
+                with_options: true,
+                wait: LONGEST_WAIT,
+                origin,
+                conflict,
+            };
+            Action::Timed(self.durations[at], Box::new(acquire))
+        };
+        let after = |ms, actions| Step { when: When::After(ms), actions };
+        vec![
+            after(0, vec![Action::SetEpoch { unix_ms: 3_000 }, timed(0, first, 5)]),
+            after(90, vec![Action::Release { who: first, done: false }]),
+            after(110, vec![timed(1, second, 0)]),
+            after(90, vec![Action::Release { who: second, done: true }]),
+            after(1_300, vec![timed(2, third, 0)]),
+        ]
     }
 
     fn revoked_session_hold(&self) -> Vec<Step> {

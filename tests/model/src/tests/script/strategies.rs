@@ -105,9 +105,17 @@ fn callers() -> impl Strategy<Value = Caller> {
     })
 }
 
+/// How long ago a call began.
+pub(super) fn durations() -> impl Strategy<Value = u64> {
+    prop_oneof![3 => Just(0), 4 => 0..3_000_u64, 1 => Just(u64::MAX)]
+}
+
 fn steps() -> impl Strategy<Value = Step> {
-    let actions =
-        prop_oneof![4 => actions(), 1 => actions().prop_map(|action| Action::AsCampaign(Box::new(action)))];
+    let actions = prop_oneof![
+        2 => actions(),
+        2 => (durations(), actions()).prop_map(|(elapsed_ms, action)| Action::Timed(elapsed_ms, Box::new(action))),
+        1 => actions().prop_map(|action| Action::AsCampaign(Box::new(action))),
+    ];
     let actions = (actions, proptest::option::of(callers())).prop_map(|(action, caller)| match caller {
         Some(caller) => Action::AsCaller(caller, Box::new(action)),
         None => action,
