@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use holdfast_access::{Basis, Decision, RequiredPermission};
-use holdfast_api::latest::ErrorCode;
+use holdfast_api::ErrorCode;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
