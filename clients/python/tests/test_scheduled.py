@@ -87,8 +87,10 @@ def test_calls_that_must_not_wait_send_no_waiting_request(python, locks, endpoin
         assert locks.singleton(name)(pytest.fail)() is None
         assert locks.once(name, every="1h", wait=0)(pytest.fail)() is None
         assert locks.lock(name, once="1h").acquire(blocking=False) is False
+        assert locks.try_lock(name, once="1h") is None
+        assert asyncio.run(locks.aio.try_lock(name, once="1h")) is None
         assert locks.once(f"{name}/own", every="1h")(pytest.fail)() is None
-        code = "assert locks.try_lock(name + '/outer', once='1h') is None"
+        code = "assert locks.once(name + '/outer', every='1h')(lambda: 'ran')() is None"
         assert python(code, under=[BINARY, "lock", f"{name}/outer", "--"]).wait() == 0
         assert [next(events).kind for _ in range(3)] == ["acquired", "acquired", "released"]
 
@@ -96,7 +98,7 @@ def test_calls_that_must_not_wait_send_no_waiting_request(python, locks, endpoin
 def test_the_fake_never_waits_for_a_crashed_holder(fake_locks):
     fake_locks.make_busy("job")
     with fake_locks.watch() as events:
-        assert fake_locks.try_lock("job", once="1h") is None
+        assert fake_locks.once("job", every="1h")(pytest.fail)() is None
         fake_locks.make_free("job")
         assert next(events).kind == "released"
 

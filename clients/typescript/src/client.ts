@@ -99,7 +99,7 @@ export class Client implements AsyncDisposable {
 
   /** Like {@link lock}, but returns null if the lock is busy or its run is done. */
   tryLock(names: Names, options: LockOptions = {}): Promise<Held | null> {
-    return acquire(this, names, options).catch(nullIfTaken);
+    return acquire(this, names, options, 0).catch(nullIfTaken);
   }
 
   /**

@@ -76,7 +76,7 @@ test("a call that finds its job locked", async (t) => {
     assert.deepEqual(await waitsOf(job({ owner: "me" })), [0, 22_000]);
     assert.deepEqual(await waitsOf(job({ delayMs: 3000, strict: true })), [0, 25_000]);
     assert.deepEqual(await waitsOf(job({ delayMs: 9000 }), { delay_ms: 4000 }), [0, 6000]);
-    assert.deepEqual(await waitsOf(() => locks.tryLock("job", hourly)), [0, 22_000]);
+    assert.deepEqual(await waitsOf(() => locks.tryLock("job", hourly)), [0]);
   });
 
   await t.test("skips if the wait is rejected", async () => {

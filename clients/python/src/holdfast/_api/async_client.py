@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 
 from .._core import queries
 from .._core.calls import Core
-from .._core.target import AUTO, Target
+from .._core.target import Target
 from .._core.tasks import Operation, T
 from .._core.values import Duration, seconds
 from ..errors import ClientClosed, LockBusy
@@ -48,7 +48,7 @@ class AsyncClient(BaseClient[AsyncLock[AsyncHeld], AsyncLock[AsyncSession], Asyn
         name: str,
         *,
         ttl: Duration | None = None,
-        wait: Duration | None = AUTO,
+        wait: Duration | None = 0,
         reentrant: bool = False,
         on_wait: Callable[[Holder], object] | None = None,
         owner: str | None = None,
