@@ -204,7 +204,7 @@ class StaticBinaryTest(unittest.TestCase):
     def test_unusual_names_and_malformed_sources_fail_cleanly(self) -> None:
         for root in ROOTS.values():
             for sources, host in [
-                (MYHOSTNAME, "bücher.test"),
+                (MYHOSTNAME, "my_books.test"),
                 ("myhostname dns [INVALID=return]", "unknown.test"),
                 ("", "unknown.test"),
             ]:

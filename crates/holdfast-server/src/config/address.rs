@@ -85,6 +85,12 @@ mod tests {
     }
 
     #[test]
+    fn a_host_name_must_be_ascii() {
+        assert!(check_host_port("bücher.test:7101").is_err());
+        assert_eq!(check_host_port("xn--bcher-kva.test:7101"), Ok(()));
+    }
+
+    #[test]
     fn a_base_url_loses_its_last_slash_and_has_no_path() {
         assert_eq!(parse_base_url("http://n1:7101/").unwrap(), "http://n1:7101");
         for text in ["https://N1:443", "http://[fd00::1]:7101", "http://my_node"] {
