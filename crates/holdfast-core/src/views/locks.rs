@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::locks::lock::Lock;
@@ -91,6 +92,17 @@ impl LockView {
     }
 }
 
+/// The entries whose names begin with `prefix` and come after `after`, in order.
+pub(super) fn with_prefix<'a, V>(
+    map: &'a OrdMap<LockName, V>,
+    prefix: &'a str,
+    after: Option<&'a str>,
+) -> impl Iterator<Item = (&'a LockName, &'a V)> {
+    let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
+    map.range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded))
+        .take_while(move |(name, _)| name.as_str().starts_with(prefix))
+}
+
 impl LockTable {
     /// One lock; a name that was never used is free.
     ///
@@ -144,14 +156,7 @@ impl LockTable {
         prefix: &'a str,
         after: Option<&'a str>,
     ) -> impl Iterator<Item = (&'a LockName, &'a Lock)> {
-        let from = match after {
-            Some(name) if name >= prefix => Bound::Excluded(name),
-            _ => Bound::Included(prefix),
-        };
-        self.locks
-            .range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded))
-            .take_while(move |(name, _)| name.as_str().starts_with(prefix))
-            .map(|(name, lock)| (name, &**lock))
+        with_prefix(&self.locks, prefix, after).map(|(name, lock)| (name, &**lock))
     }
 
     /// The fence of the exclusive holder, if there is one.

@@ -1,7 +1,5 @@
 //! The public views of completed runs.
 
-use std::ops::Bound;
-
 use crate::locks::lock::Lock;
 use crate::table::LockTable;
 use crate::time::units::ClusterTime;
@@ -9,6 +7,7 @@ use crate::values::ids::Fence;
 use crate::values::owner::Owner;
 use crate::values::run::Run;
 use crate::values::text::LockName;
+use crate::views::locks::with_prefix;
 
 /// The maximum number of locks that are searched for one page of completed runs.
 pub const RUN_PAGE_VISITS_MAX: usize = 10_000;
@@ -72,10 +71,7 @@ impl LockTable {
         prefix: &'a str,
         after: Option<&'a str>,
     ) -> impl Iterator<Item = (&'a LockName, &'a Owner, Fence)> {
-        let from = after.filter(|after| *after >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
-        let runs =
-            self.periods.incomplete.map().range::<(Bound<&str>, Bound<&str>), str>((from, Bound::Unbounded));
-        runs.take_while(move |(name, _)| name.as_str().starts_with(prefix))
+        with_prefix(self.periods.incomplete.map(), prefix, after)
             .map(|(name, run)| (name, &run.owner, run.fence))
     }
 
