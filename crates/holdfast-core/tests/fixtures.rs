@@ -237,10 +237,26 @@ fn snapshot_of(table: &LockTable) -> Vec<u8> {
     std::iter::from_fn(|| view.next_piece()).flatten().collect()
 }
 
-fn restored() -> LockTable {
+fn loaded(snapshot: &[u8]) -> LockTable {
     let mut reader = SnapshotReader::default();
-    reader.push(SNAPSHOT).unwrap();
+    reader.push(snapshot).unwrap();
     reader.finish().unwrap()
+}
+
+fn restored() -> LockTable {
+    loaded(SNAPSHOT)
+}
+
+/// Checks that a history has these fixtures. Returns its table twice: from a replay, and from the snapshot.
+fn checked_tables(history: &[Batch; 2], log: &[u8], outcomes: &[u8], snapshot: &[u8]) -> [LockTable; 2] {
+    let mut replayed = LockTable::default();
+    let applied = history.each_ref().map(|batch| replayed.apply(batch).outcomes);
+    assert_eq!(written(history), log);
+    assert_eq!(read(log), history);
+    assert_eq!(postcard::to_stdvec(&applied).unwrap(), outcomes);
+    let tables = [replayed, loaded(snapshot)];
+    tables.iter().for_each(|table| assert_eq!(snapshot_of(table), snapshot));
+    tables
 }
 
 /// Describes the table as text that does not depend on any encoding.
@@ -541,9 +557,7 @@ fn owned_prefixes_match_their_fixtures_and_keep_their_meaning() {
     let outcomes = postcard::to_stdvec(&replayed.apply(&history_of_prefixes()).outcomes).unwrap();
     assert_eq!(read(log), [history_of_prefixes()]);
     assert_eq!(outcomes, include_bytes!("fixtures/format-3-prefixes.outcomes"));
-    let mut reader = SnapshotReader::default();
-    reader.push(snapshot).unwrap();
-    for table in [replayed, reader.finish().unwrap()] {
+    for table in [replayed, loaded(snapshot)] {
         assert_eq!(snapshot_of(&table), snapshot);
         let owned = ["eu/jobs", "eu/pay/1", "us"].map(|name| table.prefixes().prefixes.owns(name));
         assert_eq!((owned, table.last_fence()), ([true, false, false], 700));
@@ -565,31 +579,30 @@ fn a_cleared_run_matches_its_fixtures_and_stays_cleared() {
     let outcomes = postcard::to_stdvec(&replayed.apply(&history_7()).outcomes).unwrap();
     assert_eq!(read(log), [history_7()]);
     assert_eq!(outcomes, include_bytes!("fixtures/format-7.outcomes"));
-    let mut reader = SnapshotReader::default();
-    reader.push(snapshot).unwrap();
-    for table in [replayed, reader.finish().unwrap()] {
+    for table in [replayed, loaded(snapshot)] {
         assert_eq!(snapshot_of(&table), snapshot);
         assert_eq!(table.done_run(&LockName::new("once").unwrap(), table.now()), None);
     }
 }
 
+fn attempt_of_host(lock: &str, n: u8, min_hold_ms: u64, period_ms: Option<u64>) -> Box<AcquireWithOptions> {
+    let acquire = Acquire {
+        lock: LockName::new(lock).unwrap(),
+        key: AttemptKey([n; 16]),
+        owner: Owner::new(&format!("host-{n}")).unwrap(),
+        ttl: Ttl::default(),
+        wait: Wait::from_ms(9_000).unwrap(),
+        metadata: Metadata::NONE,
+        origin: Origin { node: 1, boot: 1, call: n.into() },
+    };
+    let options = HoldOptions::new(0, min_hold_ms, None, period_ms).unwrap();
+    Box::new(AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options })
+}
+
 /// Covers version 8: a slow run dismisses a standby, one campaign has an unclaimed grant, and another is queued.
 fn history_8() -> [Batch; 2] {
-    let attempt = |lock: &str, n: u8, period_ms| {
-        let acquire = Acquire {
-            lock: LockName::new(lock).unwrap(),
-            key: AttemptKey([n; 16]),
-            owner: Owner::new(&format!("host-{n}")).unwrap(),
-            ttl: Ttl::default(),
-            wait: Wait::from_ms(9_000).unwrap(),
-            metadata: Metadata::NONE,
-            origin: Origin { node: 1, boot: 1, call: n.into() },
-        };
-        let options = HoldOptions::new(0, 0, None, period_ms).unwrap();
-        Box::new(AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options })
-    };
-    let run = |n| Op::AcquireWithOptions(attempt("job", n, Some(100)));
-    let campaign = |n| Op::Campaign(attempt("led", n, None));
+    let run = |n| Op::AcquireWithOptions(attempt_of_host("job", n, 0, Some(100)));
+    let campaign = |n| Op::Campaign(attempt_of_host("led", n, 0, None));
     let raise = Op::RaiseVersion { to: ClusterVersion::EIGHTH };
     let complete = Op::ReleaseDone { lock: LockName::new("job").unwrap(), key: AttemptKey([1; 16]) };
     let resign = Op::Release { lock: LockName::new("led").unwrap(), key: AttemptKey([3; 16]) };
@@ -605,16 +618,9 @@ fn history_8() -> [Batch; 2] {
 #[test]
 fn dismissals_and_campaigns_match_their_fixtures_and_keep_their_meaning() {
     let log = include_bytes!("fixtures/format-8.log");
+    let outcomes = include_bytes!("fixtures/format-8.outcomes");
     let snapshot = include_bytes!("fixtures/format-8.snapshot");
-    let mut replayed = LockTable::default();
-    let outcomes = history_8().map(|batch| replayed.apply(&batch).outcomes);
-    assert_eq!(written(&history_8()), log);
-    assert_eq!(read(log), history_8());
-    assert_eq!(postcard::to_stdvec(&outcomes).unwrap(), include_bytes!("fixtures/format-8.outcomes"));
-    let mut reader = SnapshotReader::default();
-    reader.push(snapshot).unwrap();
-    for table in [replayed, reader.finish().unwrap()] {
-        assert_eq!(snapshot_of(&table), snapshot);
+    for table in checked_tables(&history_8(), log, outcomes, snapshot) {
         let dismissal =
             table.dismissal(&LockName::new("job").unwrap(), &AttemptKey([2; 16]), PeriodStart::Grant);
         assert!(matches!(dismissal, Some(Rejection::AlreadyDone { fence: Fence(1), next_in_ms: 0, .. })));
@@ -625,21 +631,8 @@ fn dismissals_and_campaigns_match_their_fixtures_and_keep_their_meaning() {
 /// `other`.
 fn history_9() -> [Batch; 2] {
     let name = |lock: &str| LockName::new(lock).unwrap();
-    let run = |lock: &str, n: u8, min_hold_ms| {
-        let acquire = Acquire {
-            lock: name(lock),
-            key: AttemptKey([n; 16]),
-            owner: Owner::new(&format!("host-{n}")).unwrap(),
-            ttl: Ttl::default(),
-            wait: Wait::from_ms(9_000).unwrap(),
-            metadata: Metadata::NONE,
-            origin: Origin { node: 1, boot: 1, call: n.into() },
-        };
-        let options = HoldOptions::new(0, min_hold_ms, None, Some(1_000)).unwrap();
-        Op::AcquireRun(
-            Box::new(AcquireWithOptions { acquire, share: Share::Exclusive, session: None, options }),
-            n.into(),
-        )
+    let run = |lock, n: u8, min_hold_ms| {
+        Op::AcquireRun(attempt_of_host(lock, n, min_hold_ms, Some(1_000)), n.into())
     };
     let start = [Op::RaiseVersion { to: ClusterVersion::NINTH }, Op::SetEpoch { unix_ms: 1_800_000_000_000 }];
     let runs = [run("job", 1, 0), run("job", 2, 5_000), run("job", 3, 0), run("other", 4, 0)];
@@ -657,17 +650,10 @@ fn history_9() -> [Batch; 2] {
 #[test]
 fn call_times_match_their_fixtures_and_keep_their_meaning() {
     let log = include_bytes!("fixtures/format-9.log");
+    let outcomes = include_bytes!("fixtures/format-9.outcomes");
     let snapshot = include_bytes!("fixtures/format-9.snapshot");
-    let mut replayed = LockTable::default();
-    let outcomes = history_9().map(|batch| replayed.apply(&batch).outcomes);
-    assert_eq!(written(&history_9()), log);
-    assert_eq!(read(log), history_9());
-    assert_eq!(postcard::to_stdvec(&outcomes).unwrap(), include_bytes!("fixtures/format-9.outcomes"));
-    let mut reader = SnapshotReader::default();
-    reader.push(snapshot).unwrap();
     let job = LockName::new("job").unwrap();
-    for table in [replayed, reader.finish().unwrap()] {
-        assert_eq!(snapshot_of(&table), snapshot);
+    for table in checked_tables(&history_9(), log, outcomes, snapshot) {
         // The period began with the first call, at 9 ms.
         assert_eq!(table.done_run(&job, table.now()).unwrap().next_in_ms, 509);
         let dismissal = table.dismissal(&job, &AttemptKey([3; 16]), PeriodStart::FirstCall);
