@@ -54,19 +54,21 @@ impl Service {
         by: Intervention,
     ) -> ServiceResult<RunCleared> {
         self.run(context, Operation::ClearRun, Scope::Lock(lock), || async move {
-context.audit_field("fence", fence.0);
-let by = context.intervention(by);
-self.replica.propose(ClearRun { lock: lock.clone(), fence }).await.map_err(|failure| {
-let detail = format!(
+            context.audit_field("fence", fence.0);
+            let by = context.intervention(by);
+            self.replica.propose(ClearRun { lock: lock.clone(), fence }).await.map_err(|failure| {
+                let detail = format!(
                     "The lock has no completed run with fence {}: that run was already cleared, its period has ended, \
                      or it never existed. See `holdfast why NAME` or GET /v1/locks/NAME/why for the current run.",
-fence.0);
-with_operator_detail(failure, detail)
-})?;
-let (who, why) = (by.by.as_str(), by.reason.as_str());
-tracing::warn!(lock = lock.as_str(), fence = fence.0, by = who, reason = why, "a completed run was cleared");
-Ok(RunCleared { name: lock.to_string(), fence: fence.0 })
-}).await
+                    fence.0
+                );
+                with_operator_detail(failure, detail)
+            })?;
+            let (who, why) = (by.by.as_str(), by.reason.as_str());
+            tracing::warn!(lock = lock.as_str(), fence = fence.0, by = who, reason = why, "a completed run was cleared");
+            Ok(RunCleared { name: lock.to_string(), fence: fence.0 })
+        })
+        .await
     }
 
     /// Clears the matching runs in one page, each by its fence.

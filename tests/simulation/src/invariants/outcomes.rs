@@ -147,7 +147,7 @@ fn concerned(op: &Op, asked: &Asked<'_>) -> Vec<(AttemptKey, Kind)> {
         | Op::AcquireInSession(..)
         | Op::AcquireWithOptions(_)
         | Op::Campaign(_)
-| Op::AcquireRun(..)
+        | Op::AcquireRun(..)
         | Op::AcquireMany(_) => {
             all(wanted(op).map(|wanted| wanted.key).collect(), Kind::Acquire)
         }
