@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_tests::{Attempt, Client, Cluster, PATIENCE, Response, let_pass};
+use holdfast_tests::{Attempt, Client, Cluster, PATIENCE, Response, Setup, let_pass};
 use reqwest::Method;
 use serde_json::json;
+
+use crate::storage::backups::{self, back_up, json_output, restore_node};
 
 const PERIOD_MS: u64 = 3_600_000;
 
@@ -59,6 +61,46 @@ async fn a_period_ends_during_an_outage() {
     let follower = cluster.client(cluster.others(cluster.leader().await)[0]);
     acquire(&follower, &job("job"), &["0"]).await.ok();
     assert_eq!(acquire(&follower, &job("job"), &[]).await.code(), "already_done");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_run_in_a_backup_does_not_delay_the_next_run_after_a_restore() {
+    let old = Cluster::start(1).await;
+    let (left, file) = (Duration::from_secs(3), old.directory().join("backup"));
+    run(&old.client(1), "job", PERIOD_MS - left.as_millis() as u64, true).await;
+    json_output(&back_up(old.client(1).url(), &file));
+    old.kill_all();
+    let_pass(left).await;
+    let new = Setup::nodes(1).make();
+    restore_node(&file, &new, 1, &[]);
+    new.start_all();
+    new.ready().await;
+    acquire(&new.client(1), &job("job"), &["0"]).await.ok();
+    assert_eq!(acquire(&new.client(1), &job("job"), &[]).await.code(), "already_done");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn below_version_9_the_duration_is_ignored() {
+    let cluster = Setup { args: vec!["--max-cluster-version=8".into()], ..Setup::nodes(1) }.start().await;
+    let node = cluster.client(1);
+    run(&node, "job", PERIOD_MS, true).await;
+    assert!(acquire(&node, &job("job"), &["0"]).await.millis("next_in_ms") > Duration::from_secs(3_000));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_command_shows_each_result_and_that_the_next_run_is_due() {
+    let cluster = Cluster::start(1).await;
+    let node = cluster.client(1);
+    run(&node, "job", PERIOD_MS, false).await;
+    run(&node, "job", PERIOD_MS, true).await;
+    let output = |command| {
+        String::from_utf8(backups::run(&[command, "job", "--endpoints", node.url()]).stdout).unwrap()
+    };
+    let (history, why) = (output("history"), output("why"));
+    let rows: Vec<_> = history.lines().skip(1).collect();
+    assert!(rows[0].contains("released, run completed"), "{history}");
+    assert!(rows[1].contains("released, run incomplete"), "{history}");
+    assert!(why.contains("The job was last done by") && why.contains("the next run is due, except"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -71,3 +71,20 @@ fn event_line(kind: &str, event: &LockEvent) -> String {
         print::by_whom(by.as_deref(), reason.as_deref())
     )
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_end_of_a_once_hold_says_whether_its_run_was_completed() {
+        for (done, result) in [(Some(true), ", run completed"), (Some(false), ", run incomplete"), (None, "")]
+        {
+            let event = json!({"event": "released", "seq": 7, "name": "job", "owner": "a", "cause": "released", "done": done});
+            let line = event_line("released", &serde_json::from_value(event).unwrap());
+            assert_eq!(line, format!("7  released  job  a{result}"));
+        }
+    }
+}
