@@ -20,9 +20,9 @@ use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
 use crate::security::tls::{Certs, https, shows};
 
-const LATEST_RELEASE: &str = "holdfast-b8cc6ed";
+const LATEST_RELEASE: &str = "holdfast-58eef37";
 /// The newest cluster version that it supports.
-const LATEST_RELEASE_VERSION: u64 = 8;
+const LATEST_RELEASE_VERSION: u64 = 9;
 
 /// Clients of the library that lock and unlock until they are told to stop, and one that holds a lock all the time.
 struct Load {
@@ -176,17 +176,43 @@ async fn a_rolling_upgrade_from_version_7_of_release_0_11_fails_no_call_under_lo
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
-async fn a_rolling_upgrade_from_the_latest_release_fails_no_call_under_load() {
-    rolling_upgrade(LATEST_RELEASE, LATEST_RELEASE_VERSION).await;
+async fn a_rolling_upgrade_from_version_8_fails_no_call_under_load() {
+    rolling_upgrade("holdfast-b8cc6ed", 8).await;
+}
+
+/// Both binaries support the same cluster version, so the downgrade needs no cap.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_the_latest_release_and_back_fails_no_call_under_load() {
+    let (released, cluster) = (released_program(LATEST_RELEASE), Setup::nodes(3).make());
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    cluster.ready().await;
+    let load = Load::start(&cluster).await;
+    for program in [holdfast(), released] {
+        for node in cluster.nodes() {
+            restart(node, &program).await;
+            load.compare_replicas(&cluster).await;
+            for id in cluster.ids() {
+                eventually(PATIENCE, &format!("node {id} reports a healthy cluster"), async || {
+                    (cluster.status(id).await?.0["health"]["status"] == "ok").then_some(())
+                })
+                .await;
+            }
+        }
+        assert_eq!(newest_version(&cluster, 1).await, LATEST_RELEASE_VERSION);
+        all_are_at(&cluster, LATEST_RELEASE_VERSION).await;
+    }
+    load.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_capped_cluster_is_fully_upgraded_and_downgraded_under_load() {
-    let (released, cluster) = (released_program(LATEST_RELEASE), Setup::nodes(3).make());
+    // This is the last release with an older cluster version.
+    let (released, cluster) = (released_program("holdfast-b8cc6ed"), Setup::nodes(3).make());
     cluster.nodes().iter().for_each(|node| node.start_with(&released));
     cluster.ready().await;
-    let (load, cap) = (Load::start(&cluster).await, LATEST_RELEASE_VERSION);
+    let (load, cap) = (Load::start(&cluster).await, 8);
     let restart_capped = async |program: &Path| {
         for node in cluster.nodes() {
             assert!(node.terminate().await.success());
