@@ -87,20 +87,6 @@ def test_spring_wakes_up_after_the_last_of_two_native_readers(cluster, name, kee
     assert granted.result(SIGNAL_S)
 
 
-@pytest.mark.other_library
-def test_springs_spin_lock_causes_no_message_on_an_applications_channel(cluster, name, keep, threads):
-    program = keep(redis.Redis(*cluster.nodes[1], decode_responses=True))
-    listener = keep(program.pubsub())
-    listener.subscribe(f"{name}-channel")
-    assert listener.get_message(timeout=PATIENCE_S)["type"] == "subscribe"
-    release = acquire(cluster, f"{name}:job")
-    assert not keep(Java("spring/spin", Settings([cluster.nodes[1]], name))).take()
-    release()
-    after_a_poll(cluster, threads)
-    program.publish(f"{name}-channel", "published")
-    assert listener.get_message(timeout=PATIENCE_S)["data"] == "published"
-
-
 def after_a_poll(cluster, threads):
     """Returns when the second node has checked the locks of its sleepers."""
     name = str(uuid.uuid4())

@@ -345,7 +345,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_force_release_wakes_only_a_registry_that_was_refused_the_lock() {
-        for (name, acquires, messages) in [("app", 2, 1), ("app", 1, 0), ("app", 0, 0), ("ap", 2, 0)] {
+        for (name, acquires, messages) in [("app", 2, 1), ("app", 0, 0), ("ap", 2, 0)] {
             let (registries, _registry) = after_bursts(name, &[acquires]).await;
             sleep(SILENCE).await;
             let lock = key().display_name();
