@@ -46,6 +46,7 @@ class Holdfast(Machines, HoldfastCluster):
     def start(self):
         super().start()
         self.start_balancer()
+        eventually("HAProxy", lambda: self.balancer.ask("PING"))
 
     def start_node(self, machine):
         super().start_node(machine)
@@ -54,16 +55,16 @@ class Holdfast(Machines, HoldfastCluster):
         lines = f"listen relay\n bind {self.members[index]}\n retries 0\n server node {self.peers[index]}\n"
         self.processes[machine] = [self.nodes[machine], self.haproxy(f"relay-{index + 1}", lines)]
 
-    def start_balancer(self):
-        """Runs HAProxy with the manual's lines."""
+    def start_balancer(self, server_options=""):
+        """Runs HAProxy with the manual's lines, and with more options at the end of `default-server`."""
         page = (HERE / "../../docs/operate/load-balancer.md").read_text()
         lines = page[page.index("listen holdfast-redis") :].split("```")[0]
         lines = lines.replace("bind :6379", f"bind {self.balancer}")
+        lines = lines.replace("shutdown-sessions", f"shutdown-sessions {server_options}")
         for number, (port, http) in enumerate(zip(self.ports, self.http, strict=True), 1):
             lines = lines.replace(f"10.0.0.{number}:6379", f"{port} port {http.port}")
         assert " 10.0.0." not in lines
         self.haproxy("balancer", lines)
-        eventually("HAProxy", lambda: self.balancer.ask("PING"))
 
     def haproxy(self, name, lines):
         (self.directory / f"{name}.cfg").write_text(f"global\n maxconn 400\n nbthread 1\n{lines}")

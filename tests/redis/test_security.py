@@ -1,10 +1,11 @@
-"""A real client at a node with TLS and an access policy."""
+"""A real client at nodes with TLS or an access policy."""
 
 import subprocess
 
 import pytest
 import redis
 
+from clusters import Holdfast
 from conftest import BINARY
 from paths import HERE
 from servers import Servers, eventually, free_addresses
@@ -58,3 +59,32 @@ def test_redis_py_locks_its_own_names_with_an_api_key_or_a_certificate(keep, pro
     for stranger in (client(), client("old-password")):
         with pytest.raises(redis.AuthenticationError):
             stranger.lock("invoices/8").acquire()
+
+
+def test_the_failover_recipes_of_the_manual_work_with_tls(keep, monkeypatch):
+    machines = keep(Holdfast(BINARY, "--certs=node", "--election-timeout=1s"))
+    hosts = f"{machines.ports[0].host},{machines.balancer.host}"
+    for subject in ("ca", f"node node --host {hosts}", "client billing"):
+        subprocess.run([BINARY, "certs", *subject.split()], cwd=machines.directory, capture_output=True, check=True)
+
+    page = (HERE / "../../docs/operate/load-balancer.md").read_text()
+    machines.start_balancer(page.split("```haproxy\n")[3].split("\n")[0].replace("/etc/haproxy/", ""))
+    # From here on, HAProxy forwards only to a node that has passed a health check.
+    eventually("the failed checks", lambda: "no server available" in (machines.directory / "balancer.log").read_text())
+    for port in machines.ports:
+        machines.start_node(port)
+
+    monkeypatch.chdir(machines.directory / "billing")
+    page = (HERE / "../../docs/clients/redis-failover.md").read_text()
+    plain, with_tls = (block.split("```")[0] for block in page.split("```python\n")[1:])
+    names = {"redis": redis}
+    exec(plain, names)
+    names["sentinels"] = machines.sentinels
+    exec(with_tls, names)
+    by_sentinel = keep(names["locks"])
+    by_haproxy = keep(redis.Redis(*machines.balancer, **names["tls"]))
+
+    eventually("the first write", lambda: by_sentinel.set("job", "held"))
+    machines.kill(by_sentinel.connection_pool.get_master_address())
+    for client in (by_sentinel, by_haproxy):
+        assert eventually("the failover", lambda it=client: it.get("job")) == b"held"
