@@ -31,7 +31,7 @@ x-environment: &environment
   # A browser reaches the nodes through their published ports.
   HOLDFAST_PAGE_URLS: https://127.0.0.1:${HOLDFAST_PORT_1:-7101},https://127.0.0.1:${HOLDFAST_PORT_2:-7102},https://127.0.0.1:${HOLDFAST_PORT_3:-7103}
   HOLDFAST_CERTS: /etc/holdfast/certs
-  # The file says `tls = "only"`, or "both" for a cluster that once ran without certificates. The variable overrides it.
+  # The file says `tls = "only"`, unless an older release has recorded "both" in it. The variable overrides it.
   HOLDFAST_CONFIG: /etc/holdfast/certs/holdfast.toml
   HOLDFAST_TLS: ${HOLDFAST_TLS:-}
   HOLDFAST_MAX_CLUSTER_VERSION: ${HOLDFAST_MAX_CLUSTER_VERSION:-}
@@ -56,6 +56,7 @@ x-certs: &certs
     - n1-certs:/nodes/n1
     - n2-certs:/nodes/n2
     - n3-certs:/nodes/n3
+    # The image declares this path as a volume. Without a mount, each container would leave an anonymous volume behind.
     - n1-data:/var/lib/holdfast:ro
 
 services:

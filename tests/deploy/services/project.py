@@ -1,6 +1,7 @@
 """Runs what `docker compose config` prints, with a sandboxed process in place of each container."""
 
 import os
+import shlex
 import signal
 import subprocess
 from graphlib import TopologicalSorter
@@ -32,6 +33,12 @@ class Project:
             service.start()
         eventually("all nodes are healthy", lambda: not self.unhealthy_nodes())
 
+    def reconfigure(self, checkout: Path, variables: dict[str, str]) -> None:
+        """Reads the settings for the next start of each service. Networks and published ports stay as they are."""
+        self.config = read_config(checkout, variables)
+        for name, service in self.services.items():
+            service.settings = self.config["services"][name]
+
     def unhealthy_nodes(self):
         return [node for node in self.nodes if not node.is_healthy()]
 
@@ -39,6 +46,23 @@ class Project:
         for service in self.services.values():
             if "restart" in service.settings:
                 service.stop()
+
+    def docker_function(self) -> str:
+        """Defines `docker` for a shell script that works on the nodes' volumes while the project is down."""
+        nodes = "".join(
+            f'{node.name}() {{ {shlex.join(map(str, node.sandboxed(self.image.entrypoint)))} "$@"; }}\n'
+            for node in self.nodes
+        )
+        return f"""{nodes}docker() {{
+          case $* in
+            'compose down') ;;
+            'compose run --rm -T --no-deps '*) "${{@:6}}" ;;
+            'compose run --rm -T '*) "${{@:5}}" ;;
+            'volume rm '*) (cd {shlex.quote(str(self.directory))} && find "${{@:3}}" -mindepth 1 -delete) ;;
+            *) echo "the tests do not know: docker $*" >&2 && return 1 ;;
+          esac
+        }}
+        """
 
     def source_of(self, volume):
         if volume["type"] == "bind":

@@ -8,6 +8,7 @@ import shutil
 import socket
 import ssl
 import tempfile
+import textwrap
 import time
 import unittest
 from contextlib import ExitStack, contextmanager
@@ -24,6 +25,12 @@ ENDPOINTS = ["https://127.0.0.1:7101", "https://127.0.0.1:7102", "https://127.0.
 WITH_REDIS = "docker-compose.yml:deploy/compose/redis.yml"
 # The checkout belongs to an ordinary user, so `certs` needs its capabilities to write there.
 CHECKOUT_OWNER = 1000
+
+
+def block_of_the_manual(containing: str) -> str:
+    blocks: list[str] = re.findall(r"(?s)```\w+\n(.*?)```", (REPOSITORY / "docs/operate/compose.md").read_text())
+    (block,) = [block for block in blocks if containing in block]
+    return textwrap.dedent(block)
 
 
 class ComposeFile(unittest.TestCase):
@@ -49,6 +56,11 @@ class ComposeFile(unittest.TestCase):
                 for log in sorted(self.directory.glob("*.log")):
                     error.add_note(f"--- {log.name}\n{log.read_text()[-3000:]}")
                 raise
+
+    def restart(self, project: Project, **variables: str) -> None:
+        project.down()
+        project.reconfigure(self.checkout, variables)
+        project.up()
 
     def as_client(self, *command, endpoints=ENDPOINTS):
         variables = {"HOLDFAST_CERTS": str(self.certs), "HOLDFAST_ENDPOINTS": ",".join(endpoints)}
@@ -78,8 +90,7 @@ class ComposeFile(unittest.TestCase):
             self.assertTrue(first < second < third, outputs)
 
     def test_the_calls_of_the_manual_work(self):
-        blocks = re.findall(r"(?s)```sh\n(.*?)```", (REPOSITORY / "docs/operate/compose.md").read_text())
-        (calls,) = [block for block in blocks if "/acquire" in block]
+        calls = block_of_the_manual("/acquire")
         with self.compose_up():
             grant, lock, renewal, release = map(json.loads, run("bash", "-ec", calls, cwd=self.checkout).splitlines())
             self.assertEqual(lock["state"], "held")
@@ -149,13 +160,23 @@ class ComposeFile(unittest.TestCase):
             certs.run(*certs.command(), "client", "guest", "--valid-for=2h")
             self.assertIn("guest: skipped", certs.run(*certs.command()))
 
-    def test_a_cluster_from_before_certificates_serves_its_plain_clients(self):
+    def test_data_that_was_moved_without_certificates_serves_plain_clients_only_on_request(self) -> None:
         with self.compose_up() as project:
             project.down()
             for volume in ["ca", "n1-certs", "n2-certs", "n3-certs"]:
                 shutil.rmtree(project.source_of({"type": "volume", "source": volume}))
             project.up()
+            self.assertEqual(self.status_without_certificate("http://127.0.0.1:7101/v1/locks"), "400")
+            self.restart(project, HOLDFAST_TLS="both")
             self.assertEqual(self.status_without_certificate("http://127.0.0.1:7101/v1/locks"), "200")
+            self.assertIn("also accept plain connections", project.services["certs"].log.read_text())
+
+    def test_a_cluster_that_has_recorded_both_keeps_it_until_tls_is_required_once(self) -> None:
+        with self.compose_up() as project:
+            (project.source_of({"type": "volume", "source": "ca"}) / "holdfast.toml").write_text('tls = "both"\n')
+            for mode, status in [("", "200"), ("only", "400"), ("", "400")]:
+                self.restart(project, HOLDFAST_TLS=mode)
+                self.assertEqual(self.status_without_certificate("http://127.0.0.1:7101/v1/locks"), status, mode)
 
     def test_the_names_and_port_variables_are_those_of_the_manual(self):
         ports = {"HOLDFAST_PORT_1": "8001", "HOLDFAST_PORT_2": "8002", "HOLDFAST_PORT_3": "8003"}
@@ -186,6 +207,37 @@ class ComposeFile(unittest.TestCase):
             for endpoint in ENDPOINTS:
                 (holder,) = self.holdfast("get", "kept", endpoints=[endpoint])["holders"]
                 self.assertEqual(holder["fence"], grant["fence"])
+
+    def test_the_restore_of_the_manual_brings_back_the_locks_of_the_backup(self) -> None:
+        self.certs = self.checkout / "certs/operator"
+        with self.compose_up() as project:
+            grant = self.holdfast("acquire", "kept", "--ttl=1h")
+            (self.checkout / "holdfast").symlink_to(HOLDFAST)
+            _, back_up = block_of_the_manual("cluster backup").splitlines()
+            run("bash", "-ec", back_up, cwd=self.checkout)
+            self.holdfast("acquire", "newer", "--ttl=1h")
+            project.down()
+            # Docker gives a container's standard input to its user, who can then open /dev/stdin.
+            shutil.chown(self.checkout / "before-upgrade.hfbackup", 65532)
+            output = run("bash", "-ec", project.docker_function() + block_of_the_manual("restore"), cwd=self.checkout)
+            first, *others = re.findall(r"new cluster +(\w+)", output)
+            self.assertEqual(others, [first, first], output)
+            project.up()
+            self.assertEqual(self.holdfast("get", "kept")["holders"][0]["fence"], grant["fence"])
+            self.assertEqual(self.holdfast("get", "newer")["state"], "free")
+
+    def test_the_override_file_of_the_manual_replaces_a_node_that_lost_its_volume(self) -> None:
+        self.certs = self.checkout / "certs/operator"
+        with self.compose_up() as project:
+            self.holdfast("cluster", "remove", "3")
+            project.down()
+            shutil.rmtree(project.source_of({"type": "volume", "source": "n3-data"}))
+            (self.checkout / "docker-compose.override.yml").write_text(block_of_the_manual("HOLDFAST_JOIN"))
+            project.reconfigure(self.checkout, {})
+            project.up()
+            self.holdfast("cluster", "add", "4")
+            voters = {it["id"]: it["peer_addr"] for it in self.holdfast("cluster", "status")["members"] if it["voter"]}
+            self.assertEqual(voters, {1: "n1:7201", 2: "n2:7201", 4: "n3:7201"})
 
     def test_a_lost_ca_is_not_replaced_while_the_nodes_have_its_certificates(self):
         with self.compose_up() as project:
