@@ -1,7 +1,8 @@
-//! When `scripts/rolling-restart` continues after the first node, with mocks of the cluster and the clock.
+//! What `scripts/rolling-restart` restarts, and when it continues, with mocks of the cluster and the clock.
 
 use std::fs;
-use std::process::Command;
+use std::path::Path;
+use std::process::{Command, Output};
 
 use tempfile::TempDir;
 
@@ -33,6 +34,14 @@ enum Outcome {
     Stops,
 }
 
+/// Runs the script with the mocks, whose files are in `directory`.
+fn run_script(mode: &[&str], directory: &Path) -> Output {
+    let mut script = Command::new(SCRIPT);
+    script.args(mode).current_dir(directory);
+    script.envs([("BASH_ENV", MOCKS), ("HOLDFAST_BIN", "holdfast"), ("HOLDFAST_ENDPOINTS", "n2")]);
+    script.output().unwrap()
+}
+
 /// Restarts two nodes. The first one gives these responses after its restart, and the other always reports a match.
 #[track_caller]
 fn assert_outcome(modes: &[&[&str]], responses: &[String], outcome: Outcome, message: &str) {
@@ -41,10 +50,7 @@ fn assert_outcome(modes: &[&[&str]], responses: &[String], outcome: Outcome, mes
         let path = |name| directory.path().join(name);
         fs::write(path("leader"), status(2, &["0.9.0"; 2], Some(r#""1":true"#))).unwrap();
         fs::write(path("responses"), responses.join("\n")).unwrap();
-        let mut script = Command::new(SCRIPT);
-        script.args(mode).current_dir(directory.path());
-        script.envs([("BASH_ENV", MOCKS), ("HOLDFAST_BIN", "holdfast"), ("HOLDFAST_ENDPOINTS", "n2")]);
-        let output = script.output().unwrap();
+        let output = run_script(mode, directory.path());
         let restarts = fs::read_to_string(path("restarts")).unwrap_or_default().lines().count();
         let (expected, text) = match outcome {
             Outcome::Continues => ((Some(0), 2), &output.stdout),
@@ -102,4 +108,19 @@ fn one_failed_or_incomplete_query_does_not_decide_whether_it_waits() {
     );
     let responses = ["unknown", "0.7.0"].map(|peer| status(1, &["0.9.0", peer], Some("")));
     assert_outcome(&[KUBERNETES], &responses, Outcome::Continues, "older than 0.8.0");
+}
+
+#[test]
+fn a_member_without_a_compose_service_of_its_name_is_restarted_and_queried_at_its_peer_host() {
+    let directory = TempDir::new().unwrap();
+    let path = |name| directory.path().join(name);
+    let leader = status(2, &["0.9.0"; 2], Some(r#""4":true"#))
+        .replace(r#""id":1,"#, r#""id":4,"peer_addr":"n1:7201","#)
+        .replace(r#""id":2,"#, r#""id":2,"peer_addr":"10.0.0.2:7201","#);
+    fs::write(path("leader"), leader).unwrap();
+    fs::write(path("responses"), status(4, &["0.9.0"; 2], Some(r#""2":true"#))).unwrap();
+    let output = run_script(&["--compose"], directory.path());
+    assert!(output.status.success(), "{output:?}");
+    assert_eq!(fs::read_to_string(path("restarts")).unwrap(), "n1\nn2\n");
+    assert!(String::from_utf8_lossy(&output.stdout).contains("node 4 matches"), "{output:?}");
 }

@@ -3,7 +3,7 @@
 
 sleep() { SECONDS=$((SECONDS + 45)); }
 
-record_restart() { echo >>restarts; }
+record_restart() { echo "$*" >>restarts; }
 
 # Prints the next response of the restarted node, and fails if that is empty.
 next_response() {
@@ -17,8 +17,11 @@ holdfast() {
 
 docker-compose() {
   case $* in
-    up*) record_restart ;;
-    'exec -T n1 '*) next_response ;;
+    'config --services') printf '%s\n' certs n1 n2 ;;
+    'stop n'[12]) ;;
+    'up --detach n'[12]) record_restart "$3" ;;
+    'exec -T n1 '*' https://n1:7101') next_response ;;
+    *) echo "no such service: $*" >&2 && return 1 ;;
   esac
 }
 
