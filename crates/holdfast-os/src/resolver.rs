@@ -29,7 +29,12 @@ pub fn resolve_host(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 /// [`resolve_host`] then uses these modules through `getent`. With another C library, this does nothing.
 ///
 /// This changes the whole process, so only the `main` function of a static binary calls it, before it starts a thread.
-pub fn disable_nss_modules() {
+///
+/// # Errors
+///
+/// Fails if glibc cannot load `/etc/nsswitch.conf`. The modules are then still enabled, so the process must exit.
+pub fn disable_nss_modules() -> io::Result<()> {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    static_glibc::Resolver::install();
+    static_glibc::Resolver::install()?;
+    Ok(())
 }

@@ -201,16 +201,21 @@ class StaticBinaryTest(unittest.TestCase):
             )
         self.assertIn(expected, result.stderr)
 
-    def test_unusual_names_and_malformed_sources_fail_cleanly(self) -> None:
+    def test_unusual_names_and_empty_sources_fail_cleanly(self) -> None:
         for root in ROOTS.values():
-            for sources, host in [
-                (MYHOSTNAME, "my_books.test"),
-                ("myhostname dns [INVALID=return]", "unknown.test"),
-                ("", "unknown.test"),
-            ]:
+            for sources, host in [(MYHOSTNAME, "my_books.test"), ("", "unknown.test")]:
                 with self.subTest(root=root.path.name, sources=sources):
                     root.set_sources(sources)
                     self.assertIn("failed to lookup address information", self.lookup_error(root, host))
+
+    def test_an_invalid_action_on_any_line_fails_cleanly(self) -> None:
+        # A binary with Debian 12's glibc gets as far as the lookup. With Debian 13's, it stops at startup.
+        expected = "failed to lookup address information|glibc cannot load /etc/nsswitch.conf"
+        malformed = ["myhostname dns [INVALID=return]", "files dns\nnetworks: files [NOTFOUND=invalid]"]
+        for (release, root), sources in itertools.product(ROOTS.items(), malformed):
+            with self.subTest(release=release, sources=sources):
+                root.set_sources(sources)
+                self.assertRegex(self.lookup_error(root, "unknown.test"), expected)
 
     def test_a_dynamic_binary_loads_the_modules_itself(self) -> None:
         self.root.set_sources(MYHOSTNAME)

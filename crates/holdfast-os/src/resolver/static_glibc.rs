@@ -49,17 +49,21 @@ enum Route {
 
 impl Resolver {
     /// Restricts glibc to its built-in sources.
-    pub(super) fn install() {
-        INSTALLED.get_or_init(|| {
-            for database in OTHER_DATABASES {
-                configure(database, "files");
-            }
-            // glibc rejects a list with an invalid action, and would then keep using the modules.
-            let built_in = [Sources::parse(&read(NSSWITCH_FILE)).built_in(), Sources::default()]
-                .into_iter()
-                .find(|sources| configure(c"hosts", &sources.to_string()));
-            Self { built_in: built_in.expect("glibc accepts its default sources") }
-        });
+    pub(super) fn install() -> io::Result<()> {
+        if Self::installed().is_some() {
+            return Ok(());
+        }
+        for database in OTHER_DATABASES {
+            configure(database, "files");
+        }
+        // glibc rejects a list with an invalid action, and would then keep using the modules. Debian 13's glibc also
+        // rejects the default list if any line of the file has such an action.
+        let built_in = [Sources::parse(&read(NSSWITCH_FILE)).built_in(), Sources::default()]
+            .into_iter()
+            .find(|sources| configure(c"hosts", &sources.to_string()))
+            .ok_or_else(unusable_file)?;
+        INSTALLED.get_or_init(|| Self { built_in });
+        Ok(())
     }
 
     pub(super) fn installed() -> Option<&'static Self> {
@@ -126,6 +130,13 @@ fn is_listed(hosts: &str, host: &str) -> bool {
         let address = words.next().unwrap_or_default();
         words.any(|name| name.eq_ignore_ascii_case(host)) && address.parse::<IpAddr>().is_ok()
     })
+}
+
+fn unusable_file() -> io::Error {
+    io::Error::other(format!(
+        "cannot set up host name lookups, because glibc cannot load {NSSWITCH_FILE}. Check every line of that file for \
+         an invalid action in square brackets"
+    ))
 }
 
 /// `getent` does not report which of the two causes applies.
