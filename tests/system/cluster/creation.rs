@@ -82,7 +82,8 @@ impl Machine {
 async fn a_refused_node_gives_every_remedy_with_the_single_node_last_and_writes_nothing() {
     let machine = Machine::new();
     let error = machine.refuses("serve").await;
-    let remedies = ["--join", "original --initial-cluster", "--certs", UNPROTECTED, "new installation"];
+    let original_list = "original --initial-cluster list if it names several nodes";
+    let remedies = ["--join", original_list, "--certs", UNPROTECTED, "new installation"];
     assert!(remedies.map(|words| error.find(words).expect(words)).is_sorted(), "{error}");
     assert!(error.trim_end().ends_with(&format!("--initial-cluster 1={}", machine.peer)), "{error}");
     for (flags, expected) in [

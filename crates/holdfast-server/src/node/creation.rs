@@ -34,8 +34,9 @@ fn unlisted(config: &ServeConfig, peer_addr: &str, unprotected: Option<&str>) ->
     format!(
         "this node will not create a cluster: other machines can reach it, {} has no cluster's data, and no members are \
          configured. If the node is meant for an existing cluster, start it with --join and an id that was never used, or \
-         with that cluster's original --initial-cluster list. If it has run before, check first that its disk is mounted. \
-         {}{MANUAL}. Only for a new installation with a single node, pass --initial-cluster {}={peer_addr}",
+         with that cluster's original --initial-cluster list if it names several nodes. If it has run before, check first \
+         that its disk is mounted. {}{MANUAL}. Only for a new installation with a single node, pass --initial-cluster \
+         {}={peer_addr}",
         config.data_dir.display(),
         also.unwrap_or_default(),
         config.node_id
