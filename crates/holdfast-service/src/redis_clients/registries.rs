@@ -4,8 +4,8 @@
 //! succession before it sleeps. A call that does not wait tries once or three times, and a call that times out tries
 //! one last time. Consecutive calls can look like one, so the count is an estimate.
 //!
-//! That describes the mode `PUB_SUB_LOCK`. In the mode `SPIN_LOCK`, Spring retries every 100 ms and never subscribes,
-//! so a subscription to its channel belongs to the application and must get no signal.
+//! Only the count depends on that timing. Every registry that was refused a lock gets the release signal, because a slow
+//! link stretches a burst, and a missed signal leaves the client asleep.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -22,8 +22,6 @@ use super::{Blocker, RefusedAcquire, ms_since, selected};
 
 /// Lock attempts within this interval of each other belong to one burst.
 const BURST_GAP: Duration = Duration::from_millis(50);
-/// A longer burst is a spin lock with a short pause, rather than a few calls of which the last one sleeps.
-const BURST_LEN_MAX: u64 = 8;
 /// A client whose last attempt is more recent than this may be about to try again.
 const SILENCE: Duration = Duration::from_millis(150);
 /// The maximum delay from a registry's subscription to its second lock attempt. Spring subscribes after the first attempt.
@@ -102,11 +100,9 @@ struct Attempt {
 }
 
 impl Attempt {
-    /// Returns `None` unless the client may be asleep. This is more lenient than the count of waiters, because a
-    /// missed signal delays the client.
+    /// Returns `None` if the registry's subscription has ended.
     fn release_message(&self) -> Option<ReleaseMessage> {
-        let registry = self.registry.upgrade()?;
-        (2..=BURST_LEN_MAX).contains(&self.acquires_in_burst).then(|| registry.release_message(&self.key))
+        Some(self.registry.upgrade()?.release_message(&self.key))
     }
 
     fn is_asleep(&self) -> bool {
@@ -345,7 +341,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_force_release_wakes_only_a_registry_that_was_refused_the_lock() {
-        for (name, acquires, messages) in [("app", 2, 1), ("app", 0, 0), ("ap", 2, 0)] {
+        for (name, acquires, messages) in [("app", 2, 1), ("app", 1, 1), ("app", 0, 0), ("ap", 2, 0)] {
             let (registries, _registry) = after_bursts(name, &[acquires]).await;
             sleep(SILENCE).await;
             let lock = key().display_name();

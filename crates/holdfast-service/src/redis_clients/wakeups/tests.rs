@@ -288,7 +288,12 @@ async fn springs_waiter_is_remembered_while_native_holders_change() {
 
 #[tokio::test(start_paused = true)]
 async fn springs_waiter_gets_one_signal_however_its_attempts_are_spaced() {
-    for (call, pauses_ms) in [("lock", &[0, 0][..]), ("lock after a tryLock", &[0; 5])] {
+    for (call, pauses_ms) in [
+        ("lock", &[0, 0][..]),
+        ("lock after a tryLock", &[0; 5]),
+        ("lock after many tryLocks", &[10; 20]),
+        ("lock over a slow link", &[0, 70]),
+    ] {
         let mut node = Node::new();
         let _registry = node.spring_subscribes();
         node.acquire(1);
