@@ -107,6 +107,24 @@ async fn only_clients_with_credentials_of_the_old_redis_reach_it() {
 }
 
 #[tokio::test]
+async fn a_default_user_without_a_password_admits_clients_only_if_it_may_ping() {
+    let Some(mut old) = Protected::start().await else { return };
+    let cluster = old.behind_a_node().start().await;
+    log_in(&cluster, "app of-app").await;
+    assert_eq!(old.admin.ask("AUTH mover of-mover").await, "OK");
+    for rules in ["off nopass +@all", "on nopass -@all"] {
+        assert_eq!(old.admin.ask(&format!("ACL SETUSER default {rules}")).await, "OK");
+        for command in ["AUTH anything", "AUTH default anything", "HELLO 3 AUTH default anything"] {
+            let mut redis = cluster.node(1).redis().await;
+            redis.ask(command).await.has("-WRONGPASS");
+            assert_eq!(redis.ask("DEL session:1").await, NO_AUTH, "{rules}: {command}");
+        }
+    }
+    assert_eq!(old.admin.ask("ACL SETUSER default +ping").await, "OK");
+    log_in(&cluster, "default anything").await;
+}
+
+#[tokio::test]
 async fn credentials_that_redis_cannot_check_get_loading_and_work_later() {
     let Some(mut old) = Protected::start().await else { return };
     let cluster = old.behind_a_node().start().await;

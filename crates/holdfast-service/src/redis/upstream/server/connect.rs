@@ -58,6 +58,11 @@ impl UpstreamConfig {
     /// Whether the master at this `HOST:PORT` lets in a client that sends `AUTH` with these arguments, or no `AUTH` if
     /// there are none.
     pub(crate) async fn accepts(&self, address: &str, arguments: &[Bytes]) -> Result<bool, Fault> {
+        // A default user without a password accepts any password. Redis only says so if the user name is omitted.
+        let arguments = match arguments {
+            [user, password] if user == "default" => std::slice::from_ref(password),
+            _ => arguments,
+        };
         let mut link = self.open(&resolve(address, TIMEOUT).await?, Protocol::Resp2).await?;
         if !arguments.is_empty() {
             match link.call([&command(&["AUTH"]), arguments].concat()).await {
