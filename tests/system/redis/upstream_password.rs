@@ -3,7 +3,7 @@
 use std::io::Write;
 use std::time::Duration;
 
-use holdfast_tests::{Cluster, PATIENCE, RedisConnection, Setup, eventually};
+use holdfast_tests::{Cluster, PATIENCE, RedisConnection, RedisReply, Setup, eventually};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
@@ -122,6 +122,35 @@ async fn a_default_user_without_a_password_admits_clients_only_if_it_may_ping() 
     }
     assert_eq!(old.admin.ask("ACL SETUSER default +ping").await, "OK");
     log_in(&cluster, "default anything").await;
+}
+
+#[tokio::test]
+async fn a_subscriber_is_disconnected_without_an_error_if_redis_is_unavailable() {
+    let Some(mut old) = Protected::start().await else { return };
+    let cluster = old.behind_a_node().start().await;
+    let mut subscriber = log_in(&cluster, "of-default").await;
+    subscriber.ask("SUBSCRIBE news").await.has("subscribe");
+    assert_eq!(old.admin.pipeline(&["CONFIG SET maxclients 1", "CLIENT KILL TYPE pubsub"]).await, "[OK, 1]");
+    assert_eq!(subscriber.reply().await, RedisReply::Closed);
+    // The node remembers the first password, and fails only when it subscribes. It cannot check the second.
+    for (credentials, verdict) in [("of-default", "OK"), ("app of-app", "-LOADING")] {
+        for command in ["SUBSCRIBE news", "PSUBSCRIBE n*"] {
+            let mut redis = cluster.node(1).redis().await;
+            redis.send(&[format!("AUTH {credentials}").as_str(), command]).await;
+            redis.reply().await.has(verdict);
+            assert_eq!(redis.reply().await, RedisReply::Closed, "{credentials}: {command}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_channel_that_redis_denies_gets_noperm() {
+    let Some(mut old) = Protected::start().await else { return };
+    let cluster = old.behind_a_node().start().await;
+    assert_eq!(old.admin.ask("ACL SETUSER mover resetchannels &__redis__:*").await, "OK");
+    for command in ["SUBSCRIBE news", "PSUBSCRIBE n*"] {
+        log_in(&cluster, "of-default").await.ask(command).await.has("-NOPERM");
+    }
 }
 
 #[tokio::test]

@@ -229,9 +229,10 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             && !self.state.is_sentinel()
             && let Err(reply) = self.mirror.admit(&self.state.caller).await
         {
-            // Libraries only subscribe again after an outage if the connection ends.
-            self.state.must_close |= reply.error_kind() != Some(ErrorKind::NoAuth);
-            return self.send(&reply);
+            return match reply.error_kind() {
+                Some(ErrorKind::NoAuth) => self.send(&reply),
+                _ => self.end_subscriptions(&reply),
+            };
         }
         let mut replies = self.state.change_subscriptions(request).await;
         if is_unsubscribe {
@@ -246,7 +247,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
                 // Messages must follow the subscribe confirmation and precede the unsubscribe confirmation.
                 Ok(messages) if is_unsubscribe => replies = [messages, replies].concat(),
                 Ok(messages) => replies.extend(messages),
-                Err(reply) => return self.close_with(&reply),
+                Err(reply) => return self.end_subscriptions(&reply),
             }
         }
         // Without a leader, a subscription waits for one and then succeeds.
@@ -255,6 +256,16 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         }
         self.state.show();
         self.send_all(&replies);
+    }
+
+    /// Closes the connection after an error of the mirror, without sending a `LOADING`. Libraries subscribe again after a
+    /// lost connection, but after an error reply ioredis crashes or drops the subscription.
+    fn end_subscriptions(&mut self, reply: &Reply) {
+        match reply.error_kind() {
+            Some(kind @ ErrorKind::Loading) => self.state.redis.metrics().count_error(kind),
+            _ => self.send(reply),
+        }
+        self.state.must_close = true;
     }
 
     async fn run_batch(&mut self) {
@@ -320,7 +331,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         }
         match self.mirror.take_messages(&self.state.caller, self.state.subscriber.as_ref()).await {
             Ok(messages) => self.send_all(&messages),
-            Err(reply) => self.close_with(&reply),
+            Err(reply) => self.end_subscriptions(&reply),
         }
     }
 

@@ -7,7 +7,7 @@ use std::future::pending;
 
 use bytes::Bytes;
 use holdfast_core::upstream::{Phase, Stage};
-use holdfast_redis::{ErrorKind, Protocol, REPLY_BYTES_MAX, Reply};
+use holdfast_redis::{ErrorKind, ErrorReply, Protocol, REPLY_BYTES_MAX, Reply};
 use holdfast_replica::requests::Consistency;
 
 use crate::redis::connection::caller::RedisCaller;
@@ -99,7 +99,7 @@ impl<'a> Mirror<'a> {
         match subscriber {
             Some(subscriber) if !self.seen.phase.is_local() => {
                 Box::pin(self.upstream.admit(caller, self.listener.is_some())).await?;
-                Box::pin(self.listen(subscriber, was_unmirrored)).await.map_err(|why| ended(&why))
+                Box::pin(self.listen(subscriber, was_unmirrored)).await
             }
             Some(_) if was_unmirrored && before.migration_epoch != self.seen.migration_epoch => {
                 Err(ended(MISSED))
@@ -108,15 +108,16 @@ impl<'a> Mirror<'a> {
         }
     }
 
-    async fn listen(&mut self, subscriber: &Subscriber, was_unmirrored: bool) -> Result<Vec<Reply>, String> {
+    async fn listen(&mut self, subscriber: &Subscriber, was_unmirrored: bool) -> Result<Vec<Reply>, Reply> {
         let replica = self.upstream.replica();
         let server = replica.read(Consistency::Stale, |table, _| table.upstream().server.clone()).await;
-        let server = server.map_err(|request_error| request_error.to_string())?;
+        let server = server.map_err(|request_error| ended(&request_error.to_string()))?;
         let mut listener = match self.listener.take() {
             Some(listener) if listener.link.identity.id == server.id => listener,
-            Some(_) => return Err(MISSED.into()),
+            Some(_) => return Err(ended(MISSED)),
             None => {
-                let link = self.upstream.connect(&server, Protocol::Resp3).await?;
+                let link =
+                    self.upstream.connect(&server, Protocol::Resp3).await.map_err(|why| ended(&why))?;
                 Box::new(Listener { link, subscriptions: Subscriptions::new(), fault: None })
             }
         };
@@ -127,13 +128,19 @@ impl<'a> Mirror<'a> {
         if wanted.iter().any(|(_, name)| name.starts_with(b"__key")) {
             self.upstream.note_unsupported("keyspace notifications");
         }
-        listener.change_to(wanted).await.map_err(|fault| self.upstream.describe(&fault))?;
+        listener.change_to(wanted).await.map_err(|fault| match fault {
+            // A denied channel is not an outage, so subscribing again would not help.
+            Fault::Refused { line, .. } if line.starts_with("NOPERM") => {
+                Reply::Error(ErrorReply::of_line(line.into()))
+            }
+            fault => ended(&self.upstream.describe(&fault)),
+        })?;
         let is_in_time = |now: Stage| {
             now.migration_epoch == self.seen.migration_epoch
                 && (now.phase == Phase::HandingBack || now.phase.is_local())
         };
         if was_unmirrored && !replica.read_stage().await.is_ok_and(is_in_time) {
-            return Err(MISSED.into());
+            return Err(ended(MISSED));
         }
         self.unmirrored = None;
         Ok(self.listener.insert(listener).messages())
