@@ -154,6 +154,24 @@ async fn a_channel_that_redis_denies_gets_noperm() {
 }
 
 #[tokio::test]
+async fn a_node_that_requires_certificates_says_what_to_send_instead_of_the_old_password() {
+    const WRONG_PASSWORD: &str = "-WRONGPASS invalid username-password pair or user is disabled.";
+    let Some(old) = Protected::start().await else { return };
+    let secured = Secured::start(old.behind_a_node(), &[]).await;
+    let mut redis = super::permissions::with_certificate(&secured, "ca").await;
+    for command in ["AUTH of-default", "HELLO 3 AUTH app of-app"] {
+        redis
+            .ask(command)
+            .await
+            .has(&format!("{WRONG_PASSWORD} This node needs a client certificate, or an API key"));
+    }
+    secured.apply(&section("billing", "hold = ['*']")).await;
+    let mut redis = super::permissions::with_certificate(&secured, "billing").await;
+    redis.ask("AUTH of-default").await.has("or a client certificate and no password");
+    assert_eq!(redis.call(&["AUTH", key("nobody").expose()]).await, WRONG_PASSWORD);
+}
+
+#[tokio::test]
 async fn credentials_that_redis_cannot_check_get_loading_and_work_later() {
     let Some(mut old) = Protected::start().await else { return };
     let cluster = old.behind_a_node().start().await;

@@ -37,7 +37,7 @@ impl RedisService {
         let context = self.context(&candidate, "auth");
         match context.finish(self.service.admit(&context, Operation::Connect, &Scope::Any).await) {
             Err(error) if error.code() == ErrorCode::Unauthenticated => {
-                return Err(unauthenticated(ErrorKind::WrongPassword, WRONG_PASSWORD, &candidate, &error));
+                return Err(wrong_password(&candidate, &error));
             }
             result => result.map_err(|error| reply_of(&error))?,
         }
@@ -176,6 +176,21 @@ impl RedisService {
         let label = ["redis ", command].concat().into();
         self.service.context(caller.client.clone(), caller.request_id.clone(), Some(label))
     }
+}
+
+/// Explains what to send instead of an ordinary password, which may well be correct for the old Redis.
+fn wrong_password(caller: &RedisCaller, error: &ServiceError) -> Reply {
+    let advice = match (&caller.client.authorization, &caller.client.certificate) {
+        (Authorization::Absent, None) => {
+            "This node needs a client certificate, or an API key as the password."
+        }
+        // With an enforced policy, a certificate does not make up for the password.
+        (Authorization::Malformed, _) => {
+            "This node needs an API key as the password, or a client certificate and no password."
+        }
+        _ => return unauthenticated(ErrorKind::WrongPassword, WRONG_PASSWORD, caller, error),
+    };
+    Reply::failure(ErrorKind::WrongPassword, format_args!("{WRONG_PASSWORD} {advice}"))
 }
 
 /// Uses Redis' own error text, which clients match. For an identity token, the cause is appended.
