@@ -38,9 +38,12 @@ pub(crate) struct Port {
     /// The appends that were sent to this node, and their bytes.
     pub(crate) appends: AtomicUsize,
     pub(crate) append_bytes: AtomicUsize,
+    /// How often other nodes have asked for this node's wall clock.
+    pub(crate) clock_reads: AtomicUsize,
 }
 
 pub(crate) struct Node {
+    pub(crate) id: NodeId,
     pub(crate) replica: NodeReplica,
     pub(crate) disk: Arc<MemoryDisk>,
     pub(crate) store: Arc<MemoryNodeStore>,
@@ -115,7 +118,7 @@ pub(crate) async fn adjusted_cluster(
         adjust(&mut parts);
         let replica = NodeReplica::start(parts).await.unwrap();
         port.service.get_or_init(|| replica.service());
-        nodes.push(Node { replica, disk, store, port: port.clone(), fsync });
+        nodes.push(Node { id, replica, disk, store, port: port.clone(), fsync });
     }
     advance(5_000).await;
     nodes.sort_by_key(|node| !node.replica.status().is_leader);
@@ -144,6 +147,9 @@ impl Transport for Network {
         if kind == CallKind::Append {
             port.appends.fetch_add(1, Ordering::Relaxed);
             port.append_bytes.fetch_add(body.len(), Ordering::Relaxed);
+        }
+        if kind == CallKind::WallClock {
+            port.clock_reads.fetch_add(1, Ordering::Relaxed);
         }
         if kind == CallKind::TransferLeader && *port.dies_at_transfer.borrow() {
             port.is_cut_off.send_replace(true);

@@ -25,3 +25,4 @@ mod slow_disks;
 mod split_brain;
 mod stuck_follower;
 mod unfinished_change;
+mod wall_clocks;

@@ -67,7 +67,8 @@ pub(crate) async fn start_one<R: Runtime>(
 async fn check_unix_time<R: Runtime>(inner: &Components<R>) -> Result<u64, CallFailure> {
     let started = R::Instant::now();
     let check = async {
-        let doubts_epoch = inner.read_linearizable(|table, now| inner.doubts_epoch(table, now)).await?;
+        let doubts_epoch =
+            inner.read_linearizable(|table, now| inner.doubts_epoch(table, now, started.elapsed())).await?;
         // A node that cannot apply entries leaves the correction to the leader.
         if doubts_epoch && !inner.read_ahead.is_needed() { inner.correct_epoch().await } else { Ok(()) }
     };

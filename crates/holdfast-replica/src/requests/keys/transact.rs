@@ -198,7 +198,8 @@ impl<'a, R: Runtime> Transactor<'a, R> {
         }
         let now = confirmed.unwrap_or_default().max(table.now());
         let is_fresh = confirmed.is_some() || self.conflict.is_some_and(|at| table.key_revision() >= at);
-        let doubts_epoch = is_fresh && !self.has_checked_epoch && self.inner.doubts_epoch(table, now);
+        let age = || self.client.timeout.saturating_sub(self.time_left());
+        let doubts_epoch = is_fresh && !self.has_checked_epoch && self.inner.doubts_epoch(table, now, age());
         let basis = Basis { is_fresh, doubts_epoch, clock: DraftClock::of(table, now, term_begun) };
         Ok((table.draft(now, self.client.bytes_max), basis))
     }

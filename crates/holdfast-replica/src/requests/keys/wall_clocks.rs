@@ -5,8 +5,11 @@
 //!
 //! A check takes time, during which the node's wall clock may jump. The check therefore reads that clock only once, like
 //! any other voter's, and relates all readings to each other with the monotonic clock.
+//!
+//! If no quorum agrees, the check keeps any time between the clocks. No node would notice when the missing voter returns,
+//! so the leader repeats such a check in the background.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
@@ -26,6 +29,8 @@ use crate::runtime::settings::CALL_TIMEOUT;
 /// The offset from the wall clock must change by more than this to trigger a check, in milliseconds.
 const TOLERANCE_MS: i64 = 100;
 const RESPONSE_TIMEOUT: Duration = Duration::from_millis(700);
+/// A slow read makes the leader's time look older, but a read that is slower than this may hide an outage.
+const READ_TIME_MAX: Duration = Duration::from_millis(700);
 const FOLLOW_EVERY: Duration = Duration::from_secs(2);
 
 /// The state of this node's checks.
@@ -33,6 +38,8 @@ const FOLLOW_EVERY: Duration = Duration::from_secs(2);
 pub(crate) struct WallClockCheck {
     /// How far this node's wall clock was ahead of the corrected time after its last check.
     ahead_ms: Mutex<Option<i64>>,
+    /// Whether no quorum agreed in the last check.
+    is_inconclusive: AtomicBool,
     /// Counts the completed checks.
     count: AtomicU64,
     running: tokio::sync::Mutex<()>,
@@ -47,13 +54,13 @@ impl<I: Instant> Stopwatch<I> {
         i64::try_from(self.0.elapsed().as_millis()).expect("a check takes less than millions of years")
     }
 
-    /// The offset of a wall clock that showed `unix_ms` at some moment between `asked_ms` and now.
-    fn offset(self, unix_ms: i64, asked_ms: i64) -> Offset {
-        Offset { at_least: unix_ms - self.ms(), at_most: unix_ms - asked_ms }
+    /// The offset of a clock that showed `shown_ms` at some moment between `asked_ms` and now.
+    fn offset(self, shown_ms: i64, asked_ms: i64) -> Offset {
+        Offset { at_least: shown_ms - self.ms(), at_most: shown_ms - asked_ms }
     }
 }
 
-/// How far a wall clock is ahead of the [`Stopwatch`], in milliseconds. This is a range because of network latency.
+/// How far a clock is ahead of the [`Stopwatch`], in milliseconds. This is a range because of network latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Offset {
     at_least: i64,
@@ -68,6 +75,15 @@ impl Offset {
         offsets.sort_unstable_by_key(|offset| offset.at_most);
         Some(Self { at_least, at_most: offsets[quorum - 1].at_most })
     }
+
+    /// Whether a quorum of these clocks can be within the tolerance of each other, given the latency.
+    fn agree(offsets: &[Self], quorum: usize) -> bool {
+        offsets.iter().any(|latest| {
+            let is_close =
+                |other: &&Self| (other.at_least..=other.at_most + TOLERANCE_MS).contains(&latest.at_least);
+            offsets.iter().filter(is_close).count() >= quorum
+        })
+    }
 }
 
 /// Periodically corrects the Unix time on the leader, once any client has read it.
@@ -76,7 +92,10 @@ pub(crate) async fn follow<R: Runtime>(components: Weak<Components<R>>) {
         R::sleep(FOLLOW_EVERY).await;
         let Some(inner) = components.upgrade() else { continue };
         let Some(now) = inner.consensus.leadership.leading().map(|leading| leading.now()) else { continue };
-        let is_due = |table: &LockTable| table.key_epoch().is_some() && inner.doubts_epoch(table, now);
+        let is_inconclusive = inner.wall_clock_check.is_inconclusive.load(Ordering::Relaxed);
+        let is_due = |table: &LockTable| {
+            table.key_epoch().is_some() && (is_inconclusive || inner.doubts_epoch(table, now, Duration::ZERO))
+        };
         if inner.consensus.machine.read(|state| is_due(&state.table)) {
             let _ = inner.correct_epoch().await; // The next pass retries.
         }
@@ -85,14 +104,17 @@ pub(crate) async fn follow<R: Runtime>(components: Weak<Components<R>>) {
 
 impl<R: Runtime> Components<R> {
     /// Whether the Unix time and this node's wall clock have moved apart since its last check.
-    pub(crate) fn doubts_epoch(&self, table: &LockTable, now: ClusterTime) -> bool {
+    ///
+    /// `now` was the leader's time at some moment within the last `read_time`.
+    pub(crate) fn doubts_epoch(&self, table: &LockTable, now: ClusterTime, read_time: Duration) -> bool {
         if table.version() < ClusterVersion::QUORUM_TIME {
             return false;
         }
         let checked_ms = *self.wall_clock_check.ahead_ms.lock().expect("the mutex is not poisoned");
         let Some((epoch, checked_ms)) = table.key_epoch().zip(checked_ms) else { return true };
         let ahead_ms = self.wall_clock_ms() - (epoch.target() + now.0).cast_signed();
-        (ahead_ms - checked_ms).abs() > TOLERANCE_MS
+        Duration::from_millis(ahead_ms.abs_diff(checked_ms))
+            > Duration::from_millis(TOLERANCE_MS.unsigned_abs()) + read_time.min(READ_TIME_MAX)
     }
 
     /// Compares the Unix time with the wall clocks of a quorum, and commits a correction if it differs.
@@ -105,11 +127,9 @@ impl<R: Runtime> Components<R> {
         }
         let stopwatch = Stopwatch(R::Instant::now());
         let own = stopwatch.offset(self.wall_clock_ms(), 0);
-        let offset = self.offset_of_quorum(stopwatch, own).await?;
-        let asked_ms = stopwatch.ms();
-        let now_ms = self.read_now().await?.0.cast_signed();
-        let lowest = asked_ms + offset.at_least - now_ms;
-        let highest = stopwatch.ms() + offset.at_most - now_ms;
+        let (offset, is_agreed) = self.offset_of_quorum(stopwatch, own).await?;
+        let cluster = self.offset_of_cluster_time(stopwatch).await?;
+        let (lowest, highest) = (offset.at_least - cluster.at_most, offset.at_most - cluster.at_least);
         let current = self.consensus.machine.read(|state| state.table.key_epoch()).map(Epoch::target);
         let wanted = match current.map(u64::cast_signed) {
             Some(current) if current > highest + TOLERANCE_MS / 2 => highest,
@@ -125,33 +145,45 @@ impl<R: Runtime> Components<R> {
             })?;
         }
         // This uses the reading from the start, so a jump during this check triggers another one.
-        let ahead_ms = asked_ms + own.at_least - now_ms - unix_ms.cast_signed();
+        let ahead_ms = own.at_least - cluster.at_least - unix_ms.cast_signed();
+        check.is_inconclusive.store(!is_agreed, Ordering::Relaxed);
         *check.ahead_ms.lock().expect("the mutex is not poisoned") = Some(ahead_ms);
         check.count.fetch_add(1, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Asks the voters until a quorum agrees, or all have answered.
+    /// Reads the cluster time. The leader knows it exactly, and only has to confirm afterwards that it still leads.
+    async fn offset_of_cluster_time(&self, stopwatch: Stopwatch<R::Instant>) -> Result<Offset, RequestError> {
+        let leading = || self.consensus.leadership.leading();
+        let asked_ms = stopwatch.ms();
+        let own = leading().map(|own| (own.term, stopwatch.offset(own.now().0.cast_signed(), asked_ms)));
+        let read = stopwatch.offset(self.read_now().await?.0.cast_signed(), asked_ms);
+        let confirmed = own.filter(|(term, _)| leading().is_some_and(|still| still.term == *term));
+        Ok(confirmed.map_or(read, |(_, offset)| offset))
+    }
+
+    /// Asks the voters until a quorum agrees, or all have answered. Also returns whether a quorum agrees.
     async fn offset_of_quorum(
         &self,
         stopwatch: Stopwatch<R::Instant>,
         own: Offset,
-    ) -> Result<Offset, RequestError> {
+    ) -> Result<(Offset, bool), RequestError> {
         let members = self.consensus.membership();
         let voters = members.voters();
         let asked = members.peers().filter(|peer| voters.contains(&peer.node));
         let mut responses: FuturesUnordered<_> =
             asked.map(|peer| self.offset_of(peer, stopwatch, own)).collect();
-        let mut offsets = Vec::new();
-        let mut agreed = None;
+        let (mut offsets, quorum) = (Vec::new(), voters.len() / 2 + 1);
+        let mut result = None;
         while let Some(offset) = responses.next().await {
             offsets.extend(offset);
-            agreed = Offset::of_quorum(&mut offsets, voters.len() / 2 + 1);
-            if agreed.is_some_and(|offset| offset.at_most - offset.at_least <= TOLERANCE_MS) {
+            result = Offset::of_quorum(&mut offsets, quorum)
+                .map(|offset| (offset, Offset::agree(&offsets, quorum)));
+            if matches!(result, Some((offset, true)) if offset.at_most - offset.at_least <= TOLERANCE_MS) {
                 break;
             }
         }
-        agreed.ok_or_else(|| {
+        result.ok_or_else(|| {
             RequestError::NoLeader("cannot read the wall clocks of a majority of the voters".into())
         })
     }
