@@ -98,7 +98,9 @@ class Player:
                 self._take_output({"event": "advanced"})
             case {"request": pattern}:
                 self._await(
-                    lambda: len(self._unanswered(pattern)) >= step.get("count", 1), "no matching request arrived"
+                    lambda: len(self._unanswered(pattern)) >= step.get("count", 1),
+                    "no matching request arrived",
+                    step.get("within_ms", STEP_TIMEOUT_S * 1000) / 1000,
                 )
                 if "answer" in step:
                     self._answer(pattern, step["answer"])
@@ -146,9 +148,9 @@ class Player:
         self._subject.outputs.remove(output)
         return output
 
-    def _await(self, condition: Callable[[], object], otherwise: str) -> None:
-        if not self._happens(condition, STEP_TIMEOUT_S):
-            raise Failure(f"{otherwise} within {STEP_TIMEOUT_S:g} s")
+    def _await(self, condition: Callable[[], object], otherwise: str, seconds: float = STEP_TIMEOUT_S) -> None:
+        if not self._happens(condition, seconds):
+            raise Failure(f"{otherwise} within {seconds:g} s")
 
     def _happens(self, condition: Callable[[], object], within: float) -> bool:
         while within > 0:

@@ -46,14 +46,8 @@ type granted = outcome[grantResponse]
 // acquire returns an active lease. After an error, the attempt leaves no hold or waiter in the cluster.
 func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
 	values := ctx
-	ctx, leave := c.enter(ctx)
+	ctx, leave := c.enterWithSession(ctx, s)
 	defer leave()
-	if s.session != nil {
-		var cancel func()
-		_ = s.session.err() // Ends its context if its deadline is over.
-		ctx, cancel = endWith(ctx, s.session.context().Context)
-		defer cancel()
-	}
 	a := &attempt{client: c, spec: s, waitEnd: c.now() + s.wait, hasBegun: ctx.Err() == nil}
 	a.limit = max(a.waitEnd+waitGrace, c.now()+c.timeout)
 	result := a.runWithinLimits(ctx)
@@ -68,6 +62,32 @@ func (c *Client) acquire(ctx context.Context, s *spec) (*lease, error) {
 		awaitBriefly(l.startRelease(abandoned))
 	}
 	return nil, c.tell(a.explain(ctx, result.err))
+}
+
+// enterWithSession is like enter, but the end of the lock's session also cancels the returned context.
+func (c *Client) enterWithSession(ctx context.Context, s *spec) (_ context.Context, leave func()) {
+	ctx, leaveClient := c.enter(ctx)
+	if s.session == nil {
+		return ctx, leaveClient
+	}
+	_ = s.session.err() // Ends its context if its deadline is over.
+	ctx, cancel := endWith(ctx, s.session.context().Context)
+	return ctx, func() {
+		cancel()
+		leaveClient()
+	}
+}
+
+// interruption returns the error for a call whose client is closed or whose session has ended, and nil otherwise.
+func (c *Client) interruption(s *spec) error {
+	switch {
+	case c.calls.Err() != nil:
+		return ErrClosed
+	case s.session != nil && s.session.err() != nil:
+		return &LostError{Name: s.name(), Reason: LostSession}
+	default:
+		return nil
+	}
 }
 
 func (a *attempt) run(ctx context.Context) granted {
@@ -100,10 +120,8 @@ func (a *attempt) startsOver(code string) bool {
 	switch now := a.client.now(); code {
 	case "lease_expired", "lease_released": // The response with the grant was lost, and the hold has ended since.
 		return now+pauseMax < a.limit
-	case "wait_timeout":
+	case "wait_timeout", "queue_full":
 		return now < a.waitEnd
-	case "queue_full":
-		return now < a.waitEnd && !a.spec.isWaitDefault
 	default:
 		return false
 	}
@@ -196,12 +214,11 @@ func (a *attempt) explain(ctx context.Context, err error) error {
 	if lossByCode[code] == LostSession && s.session != nil {
 		_ = s.session.lose(LostExpired, nil)
 	}
+	if interruption := a.client.interruption(s); interruption != nil {
+		return interruption
+	}
 	var refusal *RefusedError
 	switch {
-	case a.client.calls.Err() != nil:
-		return ErrClosed
-	case s.session != nil && s.session.err() != nil:
-		return &LostError{Name: s.name(), Reason: LostSession}
 	case errors.Is(ctx.Err(), context.DeadlineExceeded) && a.hasBegun && code == "" && s.wait > 0:
 		return a.nameHolder(ctx)
 	case lossByCode[code] != "":

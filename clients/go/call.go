@@ -104,9 +104,10 @@ func call[T any](ctx context.Context, r *retries, req request, usable func(*T) b
 	defer hangUp()
 	for {
 		index, sent := c.current.Load(), c.now()
+		deadline := min(sent+tryTimeoutMax, r.until)
 		turn, endTurn := context.WithCancelCause(open)
 		c.spawn(func() {
-			response, err := try(open, c, index, req, min(sent+tryTimeoutMax, r.until), usable)
+			response, err := try(open, c, index, req, deadline, usable)
 			if asFailure(err) != nil {
 				endTurn(err)
 				return

@@ -38,6 +38,9 @@ type retries struct {
 	failures        []error // By node.
 	mayHaveHappened bool
 	renewing        *lease // The lease whose deadline is until, if any.
+
+	isRead            bool // Whether the request changes nothing, even if it arrives.
+	outlastsRateLimit bool // Whether each "rate_limited" restarts the timeout.
 }
 
 // retries returns the retry state for an ordinary request.
@@ -69,7 +72,7 @@ func (r *retries) patience() time.Duration {
 func (r *retries) after(ctx context.Context, index int64, f *failure) error {
 	c := r.client
 	r.failures[index] = fmt.Errorf("%s: %w", c.nodes[index].url, f.error)
-	r.mayHaveHappened = r.mayHaveHappened || !f.noEffect
+	r.mayHaveHappened = r.mayHaveHappened || !f.noEffect && !r.isRead
 	if errors.Is(f, errNoResponse) {
 		r.timeout = min(2*r.timeout, tryTimeoutMax) // The cluster may be slow.
 	}
@@ -79,6 +82,8 @@ func (r *retries) after(ctx context.Context, index int64, f *failure) error {
 		if dnsErr := (*net.DNSError)(nil); !errors.As(f, &dnsErr) {
 			r.resetLane(index)
 		}
+	} else if r.outlastsRateLimit {
+		r.until = c.now() + f.retryAfter + c.timeout
 	}
 	unreachable, hopeless := &UnreachableError{MayHaveHappened: r.mayHaveHappened}, true
 	for _, err := range r.failures {

@@ -20,6 +20,7 @@ type lease struct {
 	spec   *spec
 	token  string
 	grant  *grantResponse // The first one. Nil if the attempt failed.
+	sent   time.Duration  // When the request for that grant was sent.
 	values context.Context
 	outer  *lease // The lease whose context this one was taken under.
 
@@ -66,7 +67,7 @@ func localDeadline(sent, span time.Duration) time.Duration {
 // begin activates the lease and starts renewing it.
 func (l *lease) begin(ctx context.Context, grant *grantResponse, sent time.Duration) error {
 	c, session := l.client, l.spec.session
-	if l.grant = grant; l.spec.kind == manyLocks {
+	if l.grant, l.sent = grant, sent; l.spec.kind == manyLocks {
 		grant.Grant = grant.Grants[0]
 	}
 	span := grant.TTL.duration()

@@ -44,11 +44,12 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 }
 
 // Once runs work once per interval across all machines that call it, and reports whether it ran here. The run is
-// completed if work returns nil. If another machine has completed it, or is still running it when the wait ends, Once
-// returns false and nil. If that run fails during the wait, Once takes over. An unreachable cluster is an error.
+// completed if work returns nil. If another machine has completed it or is running it, Once returns false and nil. An
+// unreachable cluster is an error, and so is a ctx that ends while Once waits.
 //
-// Without [Wait], Once waits for as long as a crashed holder could block the lock. It does not wait if that would take
-// more than a minute or outlast the deadline of ctx, if this client holds the lock, or with [MinHold].
+// Without [Wait], Once skips a running job when it has seen that the holder is alive, and takes over from a holder that
+// has crashed. For the limits, which include the deadline of ctx, see "The libraries wait for a crashed holder" in
+// docs/reference/once.md. With [Wait], Once stands by for that long, and takes over if the run fails in that time.
 //
 // If work may have seen its context cancelled, it may have stopped halfway, so returning nil does not complete the run.
 // To complete it regardless, end work with "return held.Complete(ctx)".

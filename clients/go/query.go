@@ -64,6 +64,7 @@ func (c *Client) List(ctx context.Context, prefix string) (locks []LockInfo, seq
 func read[T any](ctx context.Context, r *retries, path string, usable func(*T) bool) (*T, error) {
 	ctx, leave := r.client.enter(ctx)
 	defer leave()
+	r.isRead = true
 	result := call(ctx, r, request{path: path}, usable)
 	return result.response, r.client.tell(result.err)
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 )
 
+const earlyRenewalMin = 250 * time.Millisecond
+
 func (l *lease) keepRenewing() {
 	c, ttl := l.client, l.grant.TTL.duration()
 	for {
@@ -22,7 +24,11 @@ func (l *lease) keepRenewing() {
 func (l *lease) renewalDue() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.renewed + l.grant.TTL.duration()/3
+	interval := l.grant.TTL.duration() / 3
+	if l.spec.renewsEarly {
+		interval = min(interval, max((l.renewed-l.sent)/4, earlyRenewalMin))
+	}
+	return l.renewed + interval
 }
 
 func (l *lease) renew(ctx context.Context, until time.Duration) error {

@@ -32,6 +32,7 @@ type spec struct {
 	strict         bool
 	calledAt       *time.Duration // For a tolerant run: when the caller began to acquire. Its period counts from then.
 	isWaitDefault  bool           // Whether Once has chosen the wait, instead of its caller.
+	renewsEarly    bool           // Whether other machines may be waiting for a renewal, as proof that the holder is alive.
 	session        *lease
 	fields         map[string]any // The rest of the acquire's body.
 }

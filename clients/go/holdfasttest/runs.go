@@ -17,8 +17,8 @@ type run struct {
 // An openPeriod is a period whose attempts have all ended without completing the run.
 type openPeriod struct{ length, end int64 }
 
-// periodEnd returns the end of the period that a grant belongs to. A period begins with its first call, even if that
-// attempt fails.
+// periodEnd returns the end of the period that a grant belongs to. A period begins with the first call that gets the
+// lock, even if that attempt fails.
 func (t *table) periodEnd(a *attempt) int64 {
 	if open := t.openPeriods[a.Name]; open.length == a.Once.Period && a.calledAt < open.end {
 		return open.end

@@ -1,7 +1,5 @@
-"""When the period of a `once` job begins, and the wait for a holder that has crashed."""
+"""When the period of a `once` job begins."""
 
-import asyncio
-import json
 import time
 
 import pytest
@@ -10,97 +8,7 @@ import holdfast
 from holdfast._core.target import Target
 from holdfast._core.wire import Request
 from holdfast._io.transport import Transport
-from support import BINARY, HOUR, PATIENCE, SHORT, eventually
-from virtual import VirtualClient, agree, refuse, serve
-
-
-def busy(expires_in_ms=20_000, fence=7, **fields):
-    answer = refuse("held")
-    answer["json"] |= {"holder": {"owner": "bob", "fence": fence, "expires_in_ms": expires_in_ms}, **fields}
-    return answer
-
-
-def begin(**options):
-    client = VirtualClient()
-    client.send({"command": "acquire", "name": "db", "once_ms": 1000 * HOUR, **options})
-    return client
-
-
-def waits(client):
-    return [json.loads(it.body)["wait_ms"] / 1000 for it in client.requests if it.target.endswith("acquire")]
-
-
-@pytest.mark.parametrize(
-    ("options", "answer", "wait"),
-    [
-        ({}, busy(), 22),
-        ({"strict": True}, busy(), 22),
-        ({"min_hold_ms": 0}, busy(), 22),
-        ({"delay_ms": 5000}, busy(), 27),
-        ({"delay_ms": 5000}, busy(holder=None, delay_ms=3000), 5),
-        ({"delay_ms": 39_000}, busy(), None),
-        ({"min_hold_ms": 1000}, busy(), None),
-        ({"wait_ms": 0}, busy(), None),
-        ({}, busy(fence=0), None),
-    ],
-)
-def test_a_job_waits_once_for_the_holders_lease_and_delay(options, answer, wait):
-    client = begin(**options)
-    serve(client, 1, lambda _: answer)
-    assert waits(client) == ([0, pytest.approx(wait, abs=0.1)] if wait else [0])
-    assert client.outputs[0]["error"] == "busy"
-
-
-@pytest.mark.parametrize("code", ["deadlock", "queue_full", "quota_full", "session_full"])
-def test_a_refused_wait_is_a_busy_lock(code):
-    client = begin()
-    serve(client, 1, lambda _: busy() if len(client.requests) == 1 else refuse(code))
-    assert client.outputs == [{"event": "failed", "error": "busy", "holder": "bob"}]
-
-
-@pytest.mark.parametrize(("is_up", "error"), [(True, "busy"), (False, "unreachable")])
-def test_a_wait_without_a_grant_is_a_skip_unless_the_cluster_is_down(is_up, error):
-    def answer(request):
-        if len(client.requests) == 1:
-            return busy()
-        return (request.target == "/readyz" and agree(request)) if is_up else {"close": True}
-
-    client = begin()
-    serve(client, 25, answer)
-    assert client.outputs[0]["error"] == error
-
-
-@pytest.mark.parametrize("is_async", [False, True])
-def test_the_retry_of_a_crashed_job_runs(python, locks, name, is_async):
-    async def async_job():
-        return "ran"
-
-    crashed = python(f"locks.once(name, every='1h', ttl={SHORT}, owner='host')(os._exit)(3)")
-    assert crashed.wait() == 3
-    once = locks.once(name, every="1h", owner="host")
-    assert (asyncio.run(once(async_job)()) if is_async else once(lambda: "ran")()) == "ran"
-
-
-def test_calls_that_must_not_wait_send_no_waiting_request(python, locks, endpoints, name):
-    python("with locks.lock(name, once='1h'): print(); input()").line()
-    with locks.watch(name) as events, holdfast.Client(endpoints) as other, other.lock(f"{name}/own", once="1h"):
-        assert locks.singleton(name)(pytest.fail)() is None
-        assert locks.once(name, every="1h", wait=0)(pytest.fail)() is None
-        assert locks.lock(name, once="1h").acquire(blocking=False) is False
-        assert locks.try_lock(name, once="1h") is None
-        assert asyncio.run(locks.aio.try_lock(name, once="1h")) is None
-        assert locks.once(f"{name}/own", every="1h")(pytest.fail)() is None
-        code = "assert locks.once(name + '/outer', every='1h')(lambda: 'ran')() is None"
-        assert python(code, under=[BINARY, "lock", f"{name}/outer", "--"]).wait() == 0
-        assert [next(events).kind for _ in range(3)] == ["acquired", "acquired", "released"]
-
-
-def test_the_fake_never_waits_for_a_crashed_holder(fake_locks):
-    fake_locks.make_busy("job")
-    with fake_locks.watch() as events:
-        assert fake_locks.once("job", every="1h")(pytest.fail)() is None
-        fake_locks.make_free("job")
-        assert next(events).kind == "released"
+from support import HOUR, PATIENCE, eventually
 
 
 def test_the_time_that_a_request_spends_in_the_client_counts(locks, name, monkeypatch):

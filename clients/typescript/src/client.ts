@@ -104,8 +104,9 @@ export class Client implements AsyncDisposable {
 
   /**
    * Wraps a scheduled job so that it runs once per interval across all machines. If a run fails, another call may run
-   * the job again. Skipped calls return undefined. Without `waitMs`, a call waits for up to a minute to find out
-   * whether the lock's holder has crashed.
+   * the job again. Skipped calls return undefined. Without `waitMs`, a call that finds the job running skips it
+   * when it has seen that the holder is alive, and takes over from a holder that has crashed. For the limits, see "The
+   * libraries wait for a crashed holder" in docs/reference/once.md.
    */
   once<This, Args extends unknown[], T>(
     name: string,

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"log"
 	"log/slog"
@@ -24,13 +25,16 @@ type command struct {
 	Permits, Limit, Count, Locks  int
 	Value                         any
 	Ms                            int64
-	TTL                           int64 `json:"ttl_ms"`
-	Wait                          int64 `json:"wait_ms"`
-	MaxHold                       int64 `json:"max_hold_ms"`
-	Timeout                       int64 `json:"timeout_ms"`
-	Once                          int64 `json:"once_ms"`
-	Hold                          int64 `json:"hold_ms"`
+	TTL                           int64  `json:"ttl_ms"`
+	Wait                          *int64 `json:"wait_ms"`
+	MaxHold                       int64  `json:"max_hold_ms"`
+	Timeout                       int64  `json:"timeout_ms"`
+	Once                          int64  `json:"once_ms"`
+	Hold                          int64  `json:"hold_ms"`
 }
+
+// Only Once waits for a crashed holder, but it hides why it has skipped a job, which other cases need to know.
+var usesOnce = flag.Bool("once", false, "acquire through Once, and report every skipped job as busy")
 
 type event map[string]any
 
@@ -44,6 +48,7 @@ type driver struct {
 }
 
 func main() {
+	flag.Parse()
 	var offset atomic.Int64
 	start := time.Now()
 	locks, err := holdfast.New(
@@ -97,6 +102,8 @@ func (d *driver) emit(e event) {
 
 func (d *driver) call(ctx context.Context, c command) (event, error) {
 	switch {
+	case c.Command == "acquire" && *usesOnce:
+		return d.once(ctx, c)
 	case c.Command == "acquire" && c.Names != nil:
 		return d.acquired(d.locks.LockMany(ctx, c.Names, d.options(c)...))
 	case c.Command == "acquire":
@@ -145,6 +152,14 @@ func (d *driver) call(ctx context.Context, c command) (event, error) {
 	return nil, errors.New("unknown command " + c.Command)
 }
 
+func (d *driver) once(ctx context.Context, c command) (event, error) {
+	ran, err := d.locks.Once(ctx, c.Name, ms(c.Once), d.work, d.options(c)...)
+	if !ran {
+		return event{"event": "failed", "error": "busy"}, err
+	}
+	return event{"event": "released"}, err
+}
+
 func (d *driver) burst(ctx context.Context, c command) {
 	hold := func(_ context.Context, held *holdfast.Held) error {
 		time.Sleep(ms(c.Hold))
@@ -174,7 +189,12 @@ func (d *driver) deafWork(ctx context.Context, held *holdfast.Held) error {
 }
 
 func (d *driver) options(c command) []holdfast.Option {
-	options := []holdfast.Option{holdfast.Wait(ms(c.Wait))}
+	var options []holdfast.Option
+	if c.Wait != nil {
+		options = append(options, holdfast.Wait(ms(*c.Wait)))
+	} else if !*usesOnce {
+		options = append(options, holdfast.Wait(0))
+	}
 	add := func(given bool, option holdfast.Option) {
 		if given {
 			options = append(options, option)

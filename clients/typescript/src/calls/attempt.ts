@@ -129,7 +129,6 @@ export class Attempt {
   #mayRestart({ code }: RefusedError): boolean {
     const now = this.#cluster.clock();
     if (now + PAUSE_MAX_MS >= this.#limit) return false;
-    if (code === "queue_full" && this.requests.target.isCrashWait) return false;
     if (code === "wait_timeout" || code === "queue_full") return this.#waitLeftMs() > 0;
     // The response with the grant was lost, and the hold has ended since.
     return code === "lease_expired" || code === "lease_released";

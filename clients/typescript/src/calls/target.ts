@@ -37,8 +37,8 @@ export interface Target {
   readonly anyLimit?: readonly string[];
   /** For a tolerant run: when the caller began to acquire, on the client's clock. Its period counts from then. */
   readonly calledAt?: number | undefined;
-  /** Whether the client has chosen the wait instead of the caller, so that a full queue ends it. */
-  readonly isCrashWait?: boolean;
+  /** Whether other machines may be waiting for a renewal, as proof that the holder is alive. */
+  readonly renewsEarly?: boolean;
 }
 
 export function lockTarget(names: Names, options: LockOptions): Target {

@@ -16,6 +16,8 @@ import { throwIfAborted } from "../time/signals.js";
 import { afterIo } from "../time/timers.js";
 import { childController, wait } from "../time/wait.js";
 
+const EARLY_RENEWAL_MIN_MS = 250;
+
 export class Lease {
   readonly signal: AbortSignal;
   /** The leases of a session's holds. */
@@ -40,6 +42,7 @@ export class Lease {
   readonly #lost = new AbortController();
   /** Set while the lease is valid. It stops the timers and the renewals. */
   #running: AbortController | undefined;
+  readonly #acquiredAt: number;
   #renewedAt: number;
   #trouble = () => "";
 
@@ -49,6 +52,7 @@ export class Lease {
     { sent, value }: CallResult<Granted>,
     readonly session?: Lease,
   ) {
+    this.#acquiredAt = sent;
     this.#renewedAt = sent;
     this.granted = value;
     this.#ended = new Promise((resolve) => {
@@ -62,6 +66,11 @@ export class Lease {
 
   get label(): string {
     return labelOf(this.requests.target);
+  }
+
+  /** Aborts with a `LockLostError` after a loss and also after a release. Undefined if that has already happened. */
+  get stopped(): AbortSignal | undefined {
+    return this.#running?.signal;
   }
 
   deadline(): number {
@@ -93,7 +102,7 @@ export class Lease {
   /** Deactivates the lease without a loss. Another client may get the lock before the release returns. */
   stop(): void {
     if (!this.#running) return;
-    this.#running.abort();
+    this.#running.abort(this.loss ?? new LockLostError(this.label, "released"));
     this.#running = undefined;
     this.session?.members.delete(this);
     this.onChange(false);
@@ -172,7 +181,7 @@ export class Lease {
 
   async #keepRenewing(signal: AbortSignal): Promise<void> {
     const { clock } = this.cluster;
-    let until = renewalDue(this.#renewedAt, this.granted.ttlMs);
+    let until = this.#nextRenewal();
     for (;;) {
       // A timer would let blocking work run first.
       if (clock() < until) await wait(clock, { until, signal, background: true });
@@ -181,8 +190,15 @@ export class Lease {
       const isRenewed = await this.#renew(this.deadline(), signal);
       // Retry rejected renewals slowly, because the node writes each one to its audit log.
       const pauseMs = Math.min(this.granted.ttlMs / 10, Math.max((this.deadline() - clock()) / 4, 20));
-      until = isRenewed ? renewalDue(this.#renewedAt, this.granted.ttlMs) : clock() + pauseMs;
+      until = isRenewed ? this.#nextRenewal() : clock() + pauseMs;
     }
+  }
+
+  #nextRenewal(): number {
+    const usual = renewalDue(this.#renewedAt, this.granted.ttlMs);
+    if (!this.requests.target.renewsEarly) return usual;
+    const heldMs = this.#renewedAt - this.#acquiredAt;
+    return Math.min(this.#renewedAt + Math.max(heldMs / 4, EARLY_RENEWAL_MIN_MS), usual);
   }
 
   async #renew(until: number, signal: AbortSignal): Promise<boolean> {

@@ -55,8 +55,7 @@ export interface SessionOptions extends CallOptions {
 export interface HoldOptions extends SessionOptions {
   /**
    * How long to wait in the queue. 0 tries once, `Infinity` has no limit. Default: 0, in an election `Infinity`. With
-   * `everyMs` and without `minHoldMs`, the default outlasts a crashed holder's lease, if that takes at most a minute.
-   * `tryLock` always defaults to 0.
+   * `everyMs`, the default is to wait for a crashed holder, as `Client.once` describes. `tryLock` always defaults to 0.
    */
   waitMs?: number | undefined;
   /** Uses this session's lease instead of `ttlMs`. */

@@ -1,4 +1,7 @@
-/** The periods of the fake's scheduled jobs. A period begins with its first call, even if that attempt fails. */
+/**
+ * The periods of the fake's scheduled jobs. A period begins with the first call that gets the lock, even if that attempt
+ * fails.
+ */
 
 import type { Fields } from "../http/wire.js";
 

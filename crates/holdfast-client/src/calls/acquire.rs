@@ -3,7 +3,7 @@
 use holdfast_api::{ErrorCode, Grant, GrantMany, Holder, Lock, Mode, Problem, Token};
 
 use super::admission::Admission;
-use super::attempt::{Attempt, Call};
+use super::attempt::Attempt;
 use super::grant::GrantBody;
 use super::target::Target;
 use crate::client::Client;
@@ -12,6 +12,7 @@ use crate::model::error::CallError;
 use crate::model::options::{Acquire, Consistency, HoldOptions, Share, Wait, fresh_token};
 use crate::model::response::Answer;
 use crate::time::backoff::{self, Backoff};
+use crate::time::clock::Moment;
 
 impl Client {
     /// Acquires a lock, or retries an acquire with the same token. The lease is not renewed automatically; use
@@ -20,7 +21,7 @@ impl Client {
     /// Fails with `held` or `wait_timeout` if the lock is busy. A request that got no response may still have acquired the
     /// lock, so retry it with the same token, or release that token.
     pub async fn acquire(&self, name: &str, acquire: &Acquire) -> Result<Answer<Grant>, CallError> {
-        self.acquire_target(&Target::One(lock_name(name)?), acquire, Call::begin(self), &mut None).await
+        self.acquire_target(&Target::One(lock_name(name)?), acquire, self.now(), &mut None).await
     }
 
     /// Acquires all of these locks or none. `acquire.share` is ignored. Metadata, a session and hold options are not supported.
@@ -29,8 +30,7 @@ impl Client {
         locks: &[(&str, Share)],
         acquire: &Acquire,
     ) -> Result<Answer<GrantMany>, CallError> {
-        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, Call::begin(self), &mut None)
-            .await
+        self.acquire_target(&Target::many(locks.iter().copied())?, acquire, self.now(), &mut None).await
     }
 
     /// Stores each token in `in_use` before sending it, so that a caller that cancels can release it.
@@ -38,7 +38,7 @@ impl Client {
         &self,
         target: &Target,
         acquire: &Acquire,
-        call: Call,
+        called: Moment,
         in_use: &mut Option<Token>,
     ) -> Result<Answer<T>, CallError> {
         if let (Target::Many(_), Some(detail)) = (target, invalid_for_many(acquire)) {
@@ -53,7 +53,7 @@ impl Client {
             loop {
                 let _permit = admission.next().await?;
                 let token = in_use.insert(acquire.token.clone().unwrap_or_else(fresh_token));
-                let result = Attempt::new(self, target, token, &acquire, call, &admission).run().await;
+                let result = Attempt::new(self, target, token, &acquire, called, &admission).run().await;
                 if let Err(CallError::Refused(refusal)) = &result
                     && acquire.any_limit
                     && let Some(share) = acquire.share.under_limit_in_force(refusal)

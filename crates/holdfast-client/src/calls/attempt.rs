@@ -33,27 +33,13 @@ const RESEND_MARGIN: Duration = Duration::from_secs(10);
 const OVERLAP: Duration = Duration::from_secs(5);
 const PROBE_EVERY: Duration = Duration::from_secs(2);
 
-/// What all attempts of one call share.
-#[derive(Clone, Copy)]
-pub(crate) struct Call {
-    /// The cluster counts the period of a tolerant `once` from this moment.
-    pub(crate) began: Moment,
-    /// Whether a full queue is retried until the wait ends.
-    pub(crate) retries_full_queue: bool,
-}
-
-impl Call {
-    pub(crate) fn begin(client: &Client) -> Self {
-        Self { began: client.now(), retries_full_queue: true }
-    }
-}
-
 pub(super) struct Attempt<'a, T> {
     client: &'a Client,
     target: &'a Target,
     token: &'a Token,
     acquire: &'a Acquire,
-    call: Call,
+    /// When the call began. The cluster counts the period of a tolerant `once` from this moment.
+    called: Moment,
     started: Moment,
     /// The time at which the attempt stops waiting in the cluster's queue.
     wait_end: Option<Moment>,
@@ -83,7 +69,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
         target: &'a Target,
         token: &'a Token,
         acquire: &'a Acquire,
-        call: Call,
+        called: Moment,
         admission: &Admission<'_>,
     ) -> Self {
         Self {
@@ -91,7 +77,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             target,
             token,
             acquire,
-            call,
+            called,
             started: admission.admitted,
             wait_end: if admission.may_wait() { admission.wait_end } else { Some(admission.admitted) },
             deadline: admission.deadline(),
@@ -148,9 +134,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
                 _ => self.failing_since.or(Some(now)),
             };
             let (failure, queue_full) = match failure {
-                Failure::Refused(refusal)
-                    if refusal.is(ErrorCode::QueueFull) && self.call.retries_full_queue =>
-                {
+                Failure::Refused(refusal) if refusal.is(ErrorCode::QueueFull) => {
                     (Failure::Transient { may_have_happened: false, why: refusal.to_string() }, Some(refusal))
                 }
                 failure => (failure, None),
@@ -179,7 +163,7 @@ impl<'a, T: GrantBody> Attempt<'a, T> {
             (false, _) => wait + RetryPolicy::TIMEOUT_MAX,
         };
         let is_tolerant = self.acquire.options.once.is_some() && !self.acquire.strict;
-        let elapsed = is_tolerant.then(|| now.since(self.call.began));
+        let elapsed = is_tolerant.then(|| now.since(self.called));
         let request = Request { elapsed, ..self.target.acquire(self.acquire.body(token, wait)) };
         let response = Box::pin(async move {
             verify(within(timeout, client.exchange(at, route, &request)).await?, token)

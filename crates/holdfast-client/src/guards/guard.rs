@@ -11,7 +11,7 @@ use super::cleanup::Cleanup;
 use super::error::{LossReason, ReleaseError};
 use super::lease::{Lease, LeaseState};
 use super::log;
-use super::renewal::{Renewal, Task, watch_deadline};
+use super::renewal::{Pace, Renewal, Task, watch_deadline};
 use crate::calls::grant::ConfirmedGrant;
 use crate::calls::target::Target;
 use crate::model::error::CallError;
@@ -45,7 +45,7 @@ pub struct Guard {
 }
 
 impl Guard {
-    pub(super) fn new(target: Target, granted: ConfirmedGrant, lease: Arc<Lease>) -> Self {
+    pub(super) fn new(target: Target, granted: ConfirmedGrant, lease: Arc<Lease>, pace: Pace) -> Self {
         let ConfirmedGrant { sent, owner, token, grants, slots, max_left_ms, .. } = granted;
         lease.set_max_hold(sent, max_left_ms);
         lease.fence.get_or_init(|| grants[0].fence);
@@ -65,14 +65,14 @@ impl Guard {
             cleanup,
             on_drop: None,
         };
-        guard.start_renewing(sent.after(guard.ttl() / 3));
+        guard.start_renewing(sent.after(guard.ttl() / 3), pace);
         guard
     }
 
-    pub(super) fn start_renewing(&mut self, first_due: Moment) {
+    pub(super) fn start_renewing(&mut self, first_due: Moment, pace: Pace) {
         if self.lease.session.is_none() {
             let renewal = Renewal::Hold(self.target.clone(), self.token.clone());
-            self.renewing = Task::spawn(renewal.run(self.lease.clone(), first_due));
+            self.renewing = Task::spawn(renewal.run(self.lease.clone(), first_due, pace));
         }
     }
 

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::error::{HandOverError, LossReason, ReleaseError};
 use super::guard::Guard;
 use super::lease::LeaseState;
+use super::renewal::Pace;
 use crate::http::retry::RetryPolicy;
 use crate::model::error::CallError;
 
@@ -76,7 +77,7 @@ impl Leadership {
             self.lease.lose(reason);
             return Err(HandOverError::Lost(reason));
         }
-        self.guard.start_renewing(client.now());
+        self.guard.start_renewing(client.now(), Pace::Usual);
         Err(match error.is_refused_with(ErrorCode::NoSuchCandidate) {
             true => HandOverError::NoSuchCandidate,
             false => HandOverError::NotConfirmed(error),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use holdfast_api::Token;
 use tokio::task::JoinHandle;
 
+use super::crashed_holder;
 use super::error::LossReason;
 use super::lease::Lease;
 use super::log;
@@ -62,23 +63,47 @@ pub(crate) enum Renewal {
     Session(SessionRef),
 }
 
+/// How often a lease is renewed.
+#[derive(Clone, Copy)]
+pub(crate) enum Pace {
+    /// After each third of the TTL.
+    Usual,
+    /// More often at first, because other machines wait for a renewal before they skip the job.
+    Early { granted: Moment },
+}
+
+impl Pace {
+    /// When to renew a lease that was last extended at `extended`, and whose usual renewal is due at `usual`.
+    fn due(self, extended: Option<Moment>, usual: Moment) -> Moment {
+        let Self::Early { granted } = self else { return usual };
+        let extended = extended.unwrap_or(granted);
+        usual.min(extended.after(crashed_holder::renewal_pause(extended.since(granted))))
+    }
+}
+
 impl Renewal {
-    /// Renews after each third of the TTL, one call at a time, until the lease ends.
-    pub(crate) async fn run(self, lease: Arc<Lease>, mut due: Moment) {
+    /// Renews one call at a time, until the lease ends. The first renewal is sent at `usual` at the latest.
+    pub(crate) async fn run(self, lease: Arc<Lease>, mut usual: Moment, pace: Pace) {
         let new_backoff = || Backoff::up_to(backoff::PAUSE_MAX.min(lease.ttl / 10));
         let (client, mut backoff, mut has_warned) = (&lease.client, new_backoff(), false);
+        let mut due = pace.due(None, usual);
         loop {
             client.clock().sleep_until(due).await;
             let Some(deadline) = lease.deadline() else { return };
             let error = match self.renew(&lease, RetryPolicy::renewal(deadline, lease.ttl)).await {
-                Ok(next) => {
-                    (due, backoff, has_warned) = (next, new_backoff(), false);
+                Ok((sent, ttl)) => {
+                    usual = sent.after(ttl / 3);
+                    (due, backoff, has_warned) = (pace.due(Some(sent), usual), new_backoff(), false);
                     continue;
                 }
                 Err(error) => error,
             };
             if let Some(reason) = LossReason::proven_by(&error) {
                 return lease.lose(reason);
+            }
+            if client.now() < usual {
+                due = usual; // The lease does not need an early renewal.
+                continue;
             }
             if matches!(&error, CallError::Refused(refusal) if refusal.is_access_denied()) {
                 if !std::mem::replace(&mut has_warned, true) {
@@ -98,8 +123,8 @@ impl Renewal {
         }
     }
 
-    /// Extends the lease, and returns when the next renewal is due.
-    async fn renew(&self, lease: &Lease, policy: RetryPolicy) -> Result<Moment, CallError> {
+    /// Extends the lease, and returns when the request was sent and the new TTL.
+    async fn renew(&self, lease: &Lease, policy: RetryPolicy) -> Result<(Moment, Duration), CallError> {
         let (sent, ttl_ms) = match self {
             Self::Hold(target, token) => {
                 let renewed = lease.client.renew_target(target, token, policy).await?;
@@ -114,7 +139,7 @@ impl Renewal {
         };
         let ttl = Duration::from_millis(ttl_ms).min(lease.ttl);
         lease.extend(local_deadline(sent, ttl));
-        Ok(sent.after(ttl / 3))
+        Ok((sent, ttl))
     }
 
     fn name(&self) -> &str {

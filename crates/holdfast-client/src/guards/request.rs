@@ -12,8 +12,8 @@ use super::crashed_holder;
 use super::error::{AcquireError, LossReason};
 use super::guard::Guard;
 use super::lease::Lease;
+use super::renewal::Pace;
 use super::session::Session;
-use crate::calls::attempt::Call;
 use crate::calls::grant::{ConfirmedGrant, granted};
 use crate::calls::target::Target;
 use crate::client::Client;
@@ -22,6 +22,7 @@ use crate::http::retry::RetryPolicy;
 use crate::model::error::CallError;
 use crate::model::options::{Acquire, HoldOptions, Share, Wait};
 use crate::model::owner::DefaultOwner;
+use crate::time::clock::Moment;
 use crate::time::margin::local_deadline;
 
 /// The timeout for releasing an attempt that is given up.
@@ -210,9 +211,9 @@ impl LockRequest {
     /// with [`AcquireError::AlreadyDone`] for the [`schedule_period`](crate::schedule_period), counted from the period's
     /// first call.
     ///
-    /// Unless you set a [wait](Self::wait), even of zero, or a minimum hold, a busy lock is awaited once in case its holder has
-    /// crashed: for the rest of its lease, the [delay](Self::delay) and 2 s, if that is at most a minute. The result is
-    /// [`AcquireError::Busy`] if the lock is still held then.
+    /// Unless you set a [wait](Self::wait), even of zero, or a minimum hold, the call watches a busy lock in case its holder has
+    /// crashed. It returns [`AcquireError::Busy`] when the holder renews, and tries once more when the hold has ended. The
+    /// manual's "Periods and runs" has the limits.
     #[must_use]
     pub fn once(mut self, interval: Duration) -> Self {
         self.acquire.options.once = Some(interval);
@@ -290,7 +291,6 @@ impl LockRequest {
             // The lock may have been granted despite these errors. That is rare, but in a session the hold would never
             // expire.
             (Err(AcquireError::WaitTimeout | AcquireError::Protocol(_)), _) => self.session.is_some(),
-            (Err(AcquireError::Busy { .. }), _) => self.session.is_some() && self.waits_for_crashed_holder(),
             _ => false,
         };
         if !needs_release {
@@ -320,47 +320,47 @@ impl LockRequest {
         !self.is_wait_set && once.is_some() && min_hold.is_none_or(|hold| hold.is_zero())
     }
 
-    /// Acquires, and tries once more with a wait if the holder of a scheduled job may have crashed.
+    /// Acquires, and tries once more if the holder of a scheduled job has crashed or failed.
     async fn grant(
         &self,
         target: &Target,
         owner: Option<String>,
         in_use: &mut Option<Token>,
     ) -> Result<ConfirmedGrant, CallError> {
-        let (acquire, call) = (Acquire { owner, ..self.acquire.clone() }, Call::begin(&self.client));
-        let first = self.send(target, &acquire, call, in_use).await;
-        let wait = match &first {
-            Err(CallError::Refused(refusal)) if self.waits_for_crashed_holder() => {
-                crashed_holder::wait_for(&self.client, refusal, acquire.options.delay)
+        let (acquire, called) = (Acquire { owner, ..self.acquire.clone() }, self.client.now());
+        let first = self.send(target, &acquire, called, in_use).await;
+        if let Err(CallError::Refused(refusal)) = &first
+            && self.waits_for_crashed_holder()
+        {
+            *in_use = None;
+            if crashed_holder::outwait(&self.client, target.first(), refusal, self.own_delay()).await? {
+                return self.send(target, &acquire, called, in_use).await;
             }
-            _ => None,
-        };
-        let Some(wait) = wait else { return first };
-        *in_use = None;
-        let acquire = Acquire { wait: Wait::AtMost(wait), ..acquire };
-        match self.send(target, &acquire, Call { retries_full_queue: false, ..call }, in_use).await {
-            Err(CallError::Refused(refusal)) if crashed_holder::is_wait_rejected(&refusal) => first,
-            second => second,
         }
+        first
+    }
+
+    fn own_delay(&self) -> Duration {
+        self.acquire.options.delay.unwrap_or_default()
     }
 
     async fn send(
         &self,
         target: &Target,
         acquire: &Acquire,
-        call: Call,
+        called: Moment,
         in_use: &mut Option<Token>,
     ) -> Result<ConfirmedGrant, CallError> {
         let client = &self.client;
         match target {
             Target::One(_) => {
-                client.acquire_target::<Grant>(target, acquire, call, in_use).await.map(granted)
+                client.acquire_target::<Grant>(target, acquire, called, in_use).await.map(granted)
             }
             Target::Election(..) => {
-                client.acquire_target::<Leadership>(target, acquire, call, in_use).await.map(granted)
+                client.acquire_target::<Leadership>(target, acquire, called, in_use).await.map(granted)
             }
             Target::Many(_) => {
-                client.acquire_target::<GrantMany>(target, acquire, call, in_use).await.map(granted)
+                client.acquire_target::<GrantMany>(target, acquire, called, in_use).await.map(granted)
             }
         }
     }
@@ -376,7 +376,7 @@ impl LockRequest {
             Some(session) => granted.max_left_ms.is_some() && session.deadline().is_some(),
             None => local_deadline(granted.sent, ttl).since(self.client.now()) < ttl / 2,
         };
-        if self.may_wait() && needs_renewal {
+        if self.acquire.wait != Wait::No && needs_renewal {
             self.confirm(target, &mut granted, ttl).await?;
         }
         let deadline_after = |span| local_deadline(granted.sent, span);
@@ -389,7 +389,11 @@ impl LockRequest {
             let reason = if self.session.is_some() { LossReason::Session } else { LossReason::Deadline };
             return Err(AcquireError::Lost(reason));
         };
-        Ok(Guard::new(target.clone(), granted, Lease::new(&self.client, ttl, deadline, self.session.clone())))
+        let is_watched = self.waits_for_crashed_holder()
+            && crashed_holder::is_worth_waiting(own_ttl.saturating_add(self.own_delay()));
+        let pace = if is_watched { Pace::Early { granted: granted.sent } } else { Pace::Usual };
+        let lease = Lease::new(&self.client, ttl, deadline, self.session.clone());
+        Ok(Guard::new(target.clone(), granted, lease, pace))
     }
 
     /// Renews a grant, or leaves `granted` unchanged if the renewal times out.
@@ -421,13 +425,11 @@ impl LockRequest {
             notify(WaitNotice::NotGranted { lock, holder });
         }
         match refusal.code {
-            Some(ErrorCode::Held | ErrorCode::WaitTimeout) if self.acquire.wait == Wait::No => {
-                AcquireError::Busy {
-                    holder: refusal.holder,
-                    queue_length: refusal.queue_length.unwrap_or(0),
-                    delay: refusal.delay,
-                }
-            }
+            Some(ErrorCode::Held) if self.acquire.wait == Wait::No => AcquireError::Busy {
+                holder: refusal.holder,
+                queue_length: refusal.queue_length.unwrap_or(0),
+                delay: refusal.delay,
+            },
             Some(ErrorCode::Held | ErrorCode::WaitTimeout) => AcquireError::WaitTimeout,
             Some(ErrorCode::Deadlock) => AcquireError::Deadlock { cycle: refusal.cycle },
             Some(ErrorCode::AlreadyDone) => {

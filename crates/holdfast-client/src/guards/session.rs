@@ -7,7 +7,7 @@ use holdfast_api::Token;
 
 use super::error::LossReason;
 use super::lease::{Lease, LeaseState};
-use super::renewal::{Renewal, Task, watch_deadline};
+use super::renewal::{Pace, Renewal, Task, watch_deadline};
 use crate::client::Client;
 use crate::model::error::CallError;
 use crate::model::options::{SessionRef, fresh_token};
@@ -56,7 +56,8 @@ impl SessionRequest {
         let ttl = Duration::from_millis(response.ttl_ms).min(self.ttl.unwrap_or(Duration::MAX));
         let lease = Lease::new(&self.client, ttl, local_deadline(response.sent, ttl), None);
         let session = SessionRef { id: response.value.id, token: response.value.token };
-        let renewal = Renewal::Session(session.clone()).run(lease.clone(), response.sent.after(ttl / 3));
+        let renewal =
+            Renewal::Session(session.clone()).run(lease.clone(), response.sent.after(ttl / 3), Pace::Usual);
         let (renewing, watching) = (Task::spawn(renewal), Task::spawn(watch_deadline(lease.clone())));
         Ok(Session { session, owner: response.value.owner, lease, renewing, watching })
     }

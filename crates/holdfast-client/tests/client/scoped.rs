@@ -10,6 +10,7 @@ use futures_util::FutureExt;
 use holdfast_client::{AcquireError, Client, Clock, Hold, LockRequest, LossReason, RunError};
 use tokio::sync::oneshot;
 
+use crate::crashed_holder::free;
 use crate::fake::{Fake, Reply, agree, problem};
 use crate::{LONG, SHORT, agreeing, client, request};
 
@@ -102,7 +103,8 @@ async fn a_successful_run_is_completed_even_if_its_release_is_cancelled() {
 
 #[tokio::test]
 async fn a_busy_lock_does_not_start_the_job() {
-    let fake = replying_to("acquire", problem(409, "held")).await;
+    // Another machine is quicker at both tries.
+    let fake = Fake::start(|seen| if seen.action == "db" { free() } else { problem(409, "held") }).await;
     assert!(matches!(hourly(&fake).run(explode).await, Err(RunError::Acquire(AcquireError::Busy { .. }))));
 }
 

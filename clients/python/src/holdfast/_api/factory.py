@@ -45,7 +45,7 @@ class LockFactory(Generic[LockType]):
             name: 1 to 512 bytes.
             ttl: How long the lease outlives a crashed holder: 0.1 s to 24 h, by default 30 s.
             wait: How long to wait in the queue. 0 tries once, None waits without a limit. The default is like 0,
-                except that a call with `once` waits out the holder's lease, in case the holder has crashed.
+                except that a call with `once` first waits to see whether the holder is alive or has crashed.
             reentrant: Reuse the hold of an enclosing block. The last block to exit releases the lock.
             on_wait: Called with the holder, in the caller's thread or task, after half a second of waiting.
             owner: The label that others see, by default HOST:PID and a number.

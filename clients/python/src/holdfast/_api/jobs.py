@@ -75,7 +75,8 @@ class Decorators:
     ) -> SkippingDecorator:
         """Decorates a job to run successfully once per interval across all machines. Skipped calls return None.
 
-        By default, a call waits out the lease of a running job, in case it has crashed. `wait=0` skips immediately.
+        By default, a call that finds the job running waits to see whether the holder is alive, and runs the job if the
+        holder has crashed. `wait=0` skips immediately, and so also skips the retry of a crashed job.
         """
         options = {**options_in(locals()), "once": interval("every", every)}
         return _Job(self._source, name, options, (LockBusy, AlreadyDone))

@@ -1,4 +1,5 @@
 """The client's logic, without I/O: responses and the time come in, requests and results go out.
 
-Each module imports only earlier ones: tasks, values, wire, lease, target, calls, queries, events, attempt, hold.
+Each module imports only earlier ones: tasks, values, wire, lease, target, calls, queries, events, crash_wait, attempt,
+hold.
 """

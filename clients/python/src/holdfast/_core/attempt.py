@@ -3,9 +3,6 @@
 Waiting uses long polling. The request is sent again with the same token before a load balancer would time it out, or
 when its node is no longer ready. The previous request stays open briefly, because closing it would give up the waiter's
 place in the queue. Only the response to the newest request is used.
-
-A scheduler's retry of a crashed job finds the lock held by the dead process. A call with an interval and the default
-wait therefore waits once, for as long as that process could still block the lock.
 """
 
 from __future__ import annotations
@@ -16,7 +13,7 @@ from functools import partial
 
 from ..errors import AlreadyDone, Deadlock, HoldfastError, LockBusy, Refused, Unreachable, WaitTimeout
 from ..models import Fenced, Holder, LockInfo
-from . import queries
+from . import crash_wait, queries
 from .calls import PAUSE_MAX, PROBE_EVERY, TIMEOUT_MAX, Core, Retries
 from .lease import LOSS_BY_CODE, Grant, lock_lost
 from .target import Target
@@ -31,10 +28,6 @@ _GRACE = 1.0
 _POLL_PAUSE = 0.25
 # Keeps all polls of a client below 200 a second.
 _POLL_PAUSE_PER_WAITER = 0.005
-# How long the wait for a crashed holder outlasts its lease and lock-delay, and the longest such wait.
-_CRASH_WAIT_MARGIN = 2.0
-_CRASH_WAIT_MAX = 60.0
-_REFUSED_WAITS = ("deadlock", "queue_full", "quota_full", "session_full")
 
 Granted = tuple[float, Grant]
 
@@ -69,28 +62,9 @@ class Attempt:
         try:
             return (yield from self._acquire())
         except LockBusy as busy:
-            if not (wait := self._crash_wait(busy)):
+            if not (yield from crash_wait.wait_for_holder(self._core, self._target, busy)):
                 raise
-            self._target = replace(self._target, wait=wait)
-            try:
-                return (yield from self._acquire())
-            except Refused as refusal:
-                is_busy = isinstance(refusal, LockBusy) or refusal.code in _REFUSED_WAITS
-                raise (busy if is_busy else refusal) from None
-
-    def _crash_wait(self, busy: LockBusy) -> float:
-        """Returns 0 if the call should not wait. The holder runs the same job, so it has the caller's lock-delay."""
-        target, holder = self._target, busy.holder
-        if not target.outwaits_crash or (holder and self._cannot_have_crashed(holder.fence)):
-            return 0
-        held_ms = holder.expires_in_ms + target.fields.get("delay_ms", 0) if holder else 0
-        wait: float = max(held_ms, busy.problem.get("delay_ms") or 0) / 1000 + _CRASH_WAIT_MARGIN
-        return wait if wait <= _CRASH_WAIT_MAX else 0
-
-    def _cannot_have_crashed(self, fence: int) -> bool:
-        """Whether the holder is this process, an enclosing `holdfast lock`, or a Redis key, whose fence is 0."""
-        is_enclosing = any(it.fence == fence for it in self._core.config.enclosing_holds)
-        return not fence or is_enclosing or bool(self._target.is_held_here and self._target.is_held_here(fence))
+        return (yield from self._acquire())
 
     def _acquire(self) -> Operation[Granted]:
         core = self._core
@@ -182,10 +156,8 @@ class Attempt:
             case "lease_expired" | "lease_released":
                 # The response with the grant was lost, and the hold has ended since.
                 return not target.token
-            case "wait_timeout":
+            case "wait_timeout" | "queue_full":
                 return now < self._wait_end
-            case "queue_full":
-                return now < self._wait_end and not target.outwaits_crash
             case "deadlock" if target.owner_after_deadlock and (owner := target.owner_after_deadlock()):
                 self._target = target.with_owner(owner)
                 return True

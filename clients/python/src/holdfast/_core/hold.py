@@ -14,6 +14,7 @@ from functools import partial
 
 from ..errors import LockLost, LossReason, Refused, Unreachable
 from ..models import Holder
+from . import crash_wait
 from .attempt import Attempt, Granted, get_patiently
 from .calls import Core, Retries
 from .lease import LOSS_BY_CODE, Grant, Lease, local_deadline, lock_lost
@@ -269,14 +270,19 @@ class Hold:
             self._renewing = self._core.spawn(self._keep_renewing(due))
 
     def _keep_renewing(self, due: float) -> Operation[None]:
-        core, lease = self._core, self.lease
+        """`due` is the time of the next regular renewal. An early one only shows other machines that the job lives."""
+        core, lease, began = self._core, self.lease, self._core.now
         pauses = Retries.of_renewal(core, math.inf, self.grant.ttl)
+        renews_early = crash_wait.renews_early(self.target, self.grant)
         while True:
             self._renewal_due = due
-            yield Wait(until=due)
+            early = core.now + crash_wait.early_renewal_pause(core.now - began) if renews_early else math.inf
+            yield Wait(until=min(early, due))
             if self.is_releasing:
                 return
             if self.is_orphaned() and not self.outlives_guard:
+                if core.now < due:
+                    continue
                 lease.end("dropped")
             if lease.ending(core.now):
                 break
@@ -284,7 +290,8 @@ class Hold:
                 sent, grant = yield from self._renew(lease.deadline())
             except Exception as error:  # Even a lack of memory may pass before the deadline.
                 self._note_renewal_error(error)
-                due = pauses.pause().until
+                if core.now >= due:
+                    due = pauses.pause().until
                 continue
             if lease.ending(core.now):
                 break

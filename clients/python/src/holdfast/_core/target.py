@@ -44,7 +44,7 @@ class Target:
     is_tolerant: bool = False
     """Whether it has an interval that is not strict."""
     outwaits_crash: bool = False
-    """Whether a busy lock is worth one wait until the holder's lease would expire."""
+    """Whether the call checks that the holder is alive before it reports a busy lock."""
     is_held_here: Callable[[int], bool] | None = field(default=None, repr=False)
     """Whether this process has the hold with this fence."""
 

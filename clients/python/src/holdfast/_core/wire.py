@@ -88,6 +88,10 @@ class LookupPending(Failure):
     """The request was not sent, because the endpoint's host name is still being resolved."""
 
 
+class RateLimited(Failure):
+    """The node works, but the caller has sent too many requests."""
+
+
 class Exchange(Signal):
     """One request to one endpoint. The transport fills in the response, or disconnects if the signal fires early."""
 
@@ -142,7 +146,8 @@ class Exchange(Signal):
             if not is_temporary:
                 raise _REFUSALS.get(code, Refused)(message, document)
             retry_after = parse(int, document.get("retry_after_ms", 0)) / 1000
-            raise Failure(message, may_have_happened=code not in _RETRY_WITHOUT_EFFECT, retry_after=retry_after)
+            failure = RateLimited if code == "rate_limited" else Failure
+            raise failure(message, may_have_happened=code not in _RETRY_WITHOUT_EFFECT, retry_after=retry_after)
         except (ValueError, OverflowError, RecursionError) as error:
             why = f"not a valid Holdfast response: HTTP status {self.status} ({error})"
             raise Failure(why, permanent=not is_temporary) from None

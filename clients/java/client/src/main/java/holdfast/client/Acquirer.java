@@ -66,7 +66,7 @@ final class Acquirer {
         }
     }
 
-    private <T> T run(Target target, Options options, Attempt.Blocker blocker, Function<Lease, T> wrap)
+    private <T> T run(Target target, Options options, Cancellation.Blocker blocker, Function<Lease, T> wrap)
             throws InterruptedException {
         long callBegan = leases.scheduler().now();
         target.checkSupports(options);
@@ -80,12 +80,10 @@ final class Acquirer {
                     .forEach(name -> refuseWaitForItself(name, options.shareOf(name), current));
         }
         Options chosen = withDefaults(options, current);
-        Function<Options, Attempt> attempts =
-                it -> new Attempt(leases, waitLimits, settings.longPollMs(), target, it, blocker, callBegan);
-        Acquisition acquisition = options.waitsForCrash()
-                ? () -> new CrashWait(settings.crashWaitMaxMs(), fence -> isOwn(target.name(), fence))
-                        .run(chosen, attempts)
-                : () -> attempts.apply(chosen).run();
+        Acquisition attempt =
+                () -> new Attempt(leases, waitLimits, settings.longPollMs(), target, chosen, blocker, callBegan).run();
+        Acquisition acquisition =
+                options.waitsForCrash() ? () -> retryAfterCrash(attempt, target, chosen, blocker) : attempt;
         boolean isObserved = !target.isSession() && !settings.listeners().isEmpty();
         long began = System.nanoTime();
         Lease lease = isObserved ? observeAttempt(acquisition, options.metricsPattern(), began) : acquisition.run();
@@ -97,6 +95,27 @@ final class Acquirer {
         } catch (Throwable e) {
             lease.discard();
             throw e;
+        }
+    }
+
+    private Lease retryAfterCrash(Acquisition attempt, Target target, Options options, Cancellation.Blocker blocker)
+            throws InterruptedException {
+        try {
+            return attempt.run();
+        } catch (LockBusyException busy) {
+            // A holder without a fencing token is a Redis key, and not an earlier attempt of the job.
+            boolean isNoCrashedJob =
+                    busy.holder().stream().anyMatch(it -> it.fence() == 0 || isOwn(target.name(), it.fence()));
+            if (isNoCrashedJob || !CrashWait.isShortEnough(busy, options)) {
+                throw busy;
+            }
+            try (var cancellation = new Cancellation(leases, target, options, blocker)) {
+                if (!new CrashWait(leases.scheduler(), queries, options, cancellation)
+                        .awaitHolders(target.name(), busy)) {
+                    throw busy;
+                }
+            }
+            return attempt.run();
         }
     }
 

@@ -43,12 +43,11 @@ final class Attempt {
     private final WaitLimits limits;
     private final long longPollMs;
     private final Target target;
-    private final Blocker blocker;
     private final long callBegan;
     private final long waitEnd;
     private final long deadline;
     private final Retries retries;
-    private final CompletableFuture<Boolean> cancellation;
+    private final Cancellation cancellation;
     private final List<Exchange> exchanges = new ArrayList<>();
 
     private Options options;
@@ -59,18 +58,13 @@ final class Attempt {
     private boolean hadContact;
     private long outageBegan = Scheduler.NEVER;
 
-    /** Waits for a future, either interruptibly or uninterruptibly. */
-    interface Blocker {
-        void await(CompletableFuture<?> future) throws InterruptedException;
-    }
-
     Attempt(
             Leases leases,
             WaitLimits limits,
             long longPollMs,
             Target target,
             Options options,
-            Blocker blocker,
+            Cancellation.Blocker blocker,
             long callBegan) {
         this.leases = leases;
         this.cluster = leases.cluster();
@@ -79,12 +73,11 @@ final class Attempt {
         this.longPollMs = longPollMs;
         this.target = target;
         this.options = options;
-        this.blocker = blocker;
         this.callBegan = callBegan;
         this.waitEnd = scheduler.now() + options.waitMs();
         this.deadline = Math.max(options.waitMs() > 0 ? waitEnd + GRACE_MS : 0, scheduler.now() + cluster.timeoutMs());
         this.retries = new Retries(cluster);
-        this.cancellation = leases.newCancellation(options.sessionLease());
+        this.cancellation = new Cancellation(leases, target, options, blocker);
     }
 
     Lease run() throws InterruptedException {
@@ -92,12 +85,12 @@ final class Attempt {
         var left = new CompletableFuture<Boolean>();
         scheduler.always(left, () -> {
             var unused = abandonToken();
-            cancellation.complete(true);
+            cancellation.close();
             finished.complete(true);
         });
         try {
             leases.finishBeforeClose(finished);
-            checkNotCancelled();
+            cancellation.check();
             return begin(grantOf(options.waitMs() > 0 ? waitInTurn() : tryOnce()));
         } catch (RuntimeException | InterruptedException e) {
             Futures.join(abandonToken());
@@ -112,7 +105,7 @@ final class Attempt {
         String owner = options.fields().text("owner");
         try (var place = limits.join(List.of(target.names(), leases.hasOwner(owner) ? owner : ""))) {
             boolean isQueued = !place.admitted().isDone();
-            await(waitEnd, place.admitted());
+            cancellation.await(waitEnd, place.admitted());
             if (isQueued && scheduler.now() >= waitEnd) {
                 return tryAfterLocalWait(place);
             }
@@ -126,7 +119,7 @@ final class Attempt {
     /** Thousands of waits may time out together, so they share the result of one final failed request. */
     private Outcome tryAfterLocalWait(WaitLimits.Place place) throws InterruptedException {
         try (var turn = limits.poll()) {
-            await(deadline, turn.admitted());
+            cancellation.await(deadline, turn.admitted());
             Optional<Outcome> known = place.missSince(waitEnd);
             if (known.isPresent()) {
                 return known.get();
@@ -148,13 +141,13 @@ final class Attempt {
         while (!admitted.isDone()) {
             Outcome outcome;
             try (var turn = limits.poll()) {
-                await(waitEnd, turn.admitted());
+                cancellation.await(waitEnd, turn.admitted());
                 outcome = tryOnce();
             }
             if (scheduler.now() >= waitEnd || !isMiss(outcome)) {
                 return Optional.of(outcome);
             }
-            await(Math.min(scheduler.now() + limits.pollPauseMs(), waitEnd), admitted);
+            cancellation.await(Math.min(scheduler.now() + limits.pollPauseMs(), waitEnd), admitted);
         }
         return Optional.empty();
     }
@@ -164,7 +157,7 @@ final class Attempt {
         while (true) {
             newToken();
             Call call = cluster.call(request(0), target.grantFor(token), until);
-            Outcome outcome = outcomeOf(call);
+            Outcome outcome = cancellation.outcomeOf(call);
             inDoubt = outcome instanceof Failure failure
                     ? failure.mayHaveHappened()
                     : outcome instanceof Outcome.Success || call.retries().mayHaveHappened();
@@ -193,18 +186,12 @@ final class Attempt {
             }
             boolean startsOver = endedUnseen(outcome)
                     ? scheduler.now() < deadline
-                    : isWorthRetrying(outcome) && scheduler.now() < waitEnd;
+                    : Errors.isBusy(outcome) && scheduler.now() < waitEnd;
             if (!startsOver) {
                 return outcome;
             }
             pause(0);
         }
-    }
-
-    /** A full queue ends a wait that the caller did not ask for. */
-    private boolean isWorthRetrying(Outcome outcome) {
-        return Errors.isBusy(outcome)
-                && !(options.waitsForCrash() && outcome.code().equals("queue_full"));
     }
 
     private Outcome waitWithToken() throws InterruptedException {
@@ -246,12 +233,12 @@ final class Attempt {
         long successorDue = waitMs > longPollMs ? sent + longPollMs : Scheduler.NEVER;
         long end = Math.min(overdue, successorDue);
         CompletableFuture<Outcome> outcome = exchange.outcome();
-        while (!await(Math.min(scheduler.now() + PROBE_INTERVAL_MS, end), outcome)) {
+        while (!cancellation.await(Math.min(scheduler.now() + PROBE_INTERVAL_MS, end), outcome)) {
             if (scheduler.now() >= overdue) {
                 return Failure.SILENCE;
             }
             CompletableFuture<Boolean> serves = node.probe();
-            await(overdue, CompletableFuture.anyOf(serves, outcome));
+            cancellation.await(overdue, CompletableFuture.anyOf(serves, outcome));
             if (outcome.isDone()) {
                 break;
             }
@@ -310,7 +297,7 @@ final class Attempt {
         inDoubt = false;
         try {
             lease.begin();
-            checkNotCancelled(); // A closing client may have missed this lease.
+            cancellation.check(); // A closing client may have missed this lease.
             lease.check();
             return lease;
         } catch (Throwable e) {
@@ -329,7 +316,8 @@ final class Attempt {
             return grant;
         }
         long until = now + Math.min(spanMs, cluster.timeoutMs());
-        return grantOf(outcomeOf(cluster.call(granted.renew(token, Map.of()), granted.grantFor(token), until)));
+        return grantOf(
+                cancellation.outcomeOf(cluster.call(granted.renew(token, Map.of()), granted.grantFor(token), until)));
     }
 
     private Outcome.Success grantOf(Outcome outcome) {
@@ -378,31 +366,7 @@ final class Attempt {
         return release;
     }
 
-    private Outcome outcomeOf(Call call) throws InterruptedException {
-        try {
-            await(Scheduler.NEVER, call.outcome());
-            return Futures.join(call.outcome());
-        } finally {
-            call.giveUp();
-        }
-    }
-
     private void pause(long extraMs) throws InterruptedException {
-        await(Math.min(scheduler.now() + extraMs + retries.nextPauseMs(), deadline), new CompletableFuture<Boolean>());
-    }
-
-    /** Returns whether the event has happened by then. */
-    private boolean await(long until, CompletableFuture<?> event) throws InterruptedException {
-        blocker.await(event.isDone() ? event : scheduler.firstOf(until, event, cancellation));
-        checkNotCancelled();
-        return event.isDone();
-    }
-
-    private void checkNotCancelled() {
-        leases.checkOpen();
-        Lease session = options.sessionLease();
-        if (session != null && !session.isInForce()) {
-            throw new LockLostException(target, 0, LossReason.SESSION, "");
-        }
+        cancellation.pauseUntil(Math.min(scheduler.now() + extraMs + retries.nextPauseMs(), deadline));
     }
 }

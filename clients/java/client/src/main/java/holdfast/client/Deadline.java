@@ -9,7 +9,11 @@ final class Deadline {
     /** A lease of hours is renewed this often, so that its job learns of a forced release. */
     private static final long WHOLE_LIMIT_INTERVAL_MS = 3000;
 
+    private static final long EARLY_INTERVAL_MIN_MS = 250;
+
     private final boolean inSession;
+    private final boolean renewsEarly;
+    private final long granted;
     private final long intervalMaxMs;
     private long ttlMs;
     private long renewed = -Scheduler.NEVER;
@@ -17,10 +21,13 @@ final class Deadline {
     private long maxHoldEnd = Scheduler.NEVER;
     private long nextRenewal = Scheduler.NEVER;
 
-    Deadline(long ttlMs, boolean inSession, Renewal renewal) {
-        this.ttlMs = ttlMs;
-        this.inSession = inSession;
-        this.intervalMaxMs = renewal == Renewal.WHOLE_LIMIT ? WHOLE_LIMIT_INTERVAL_MS : Scheduler.NEVER;
+    Deadline(Outcome.Success grant, Options options) {
+        this.ttlMs = grant.body().number("ttl_ms");
+        this.inSession = options.sessionLease() != null;
+        this.renewsEarly = options.waitsForCrash() && CrashWait.isShortEnough(ttlMs, options);
+        this.granted = grant.sent();
+        this.intervalMaxMs = options.renewal() == Renewal.WHOLE_LIMIT ? WHOLE_LIMIT_INTERVAL_MS : Scheduler.NEVER;
+        extend(grant);
     }
 
     /**
@@ -41,11 +48,16 @@ final class Deadline {
         if (!inSession) {
             long spanMs = Math.min(ttlMs, response.body().number("ttl_ms"));
             expiry = safeEnd(renewed, spanMs);
-            nextRenewal = renewed + Math.min(spanMs / 3, intervalMaxMs);
+            nextRenewal = renewed + Math.min(spanMs / 3, renewsEarly ? earlyIntervalMs() : intervalMaxMs);
         }
         if (response.body().has("max_left_ms")) {
             maxHoldEnd = safeEnd(renewed, response.body().number("max_left_ms"));
         }
+    }
+
+    /** Other machines are probably in a {@link CrashWait} for this hold, which lasts until they see a renewal. */
+    private long earlyIntervalMs() {
+        return Math.max((renewed - granted) / 4, EARLY_INTERVAL_MIN_MS);
     }
 
     /** A shorter TTL applies immediately, because its request may take effect even if the response is lost. */

@@ -29,7 +29,7 @@ public final class Holdfast implements AutoCloseable {
     private final Queries queries;
     private final Acquirer acquirer;
     private final LockViews views;
-    private final Duration shutdownTimeout;
+    private final Settings settings;
 
     Holdfast(Cluster cluster, Settings settings) {
         Preload.run();
@@ -37,7 +37,7 @@ public final class Holdfast implements AutoCloseable {
         this.queries = new Queries(leases);
         this.acquirer = new Acquirer(leases, queries, settings);
         this.views = new LockViews(acquirer);
-        this.shutdownTimeout = settings.shutdownTimeout();
+        this.settings = settings;
     }
 
     /** Returns a client configured from the {@code HOLDFAST_} environment variables. It connects on first use. */
@@ -119,9 +119,9 @@ public final class Holdfast implements AutoCloseable {
      * Runs a job unless it is running or already done. A run that throws does not count. With
      * {@link LockOptions#maxWait}, the call waits for another machine's run, and takes over if that fails.
      *
-     * <p>Without {@code maxWait} or {@link LockOptions#minHold}, the call waits once for the holder's remaining lease,
-     * plus its own {@link LockOptions#delay} and 2 s, in case the holder has crashed. It does not wait if that would
-     * take over a minute, or if this client is the holder.
+     * <p>Without {@code maxWait} or {@link LockOptions#minHold}, the call skips a running job when it has seen that the
+     * holder is alive, and takes over if the holder has crashed. For the limits of this rule, see "The libraries wait
+     * for a crashed holder" in {@code docs/reference/once.md}.
      *
      * <p>A job that may have seen the stop signal of a closing client, or whose thread is interrupted when it returns,
      * counts only if it calls {@link Hold#complete}.
@@ -131,7 +131,9 @@ public final class Holdfast implements AutoCloseable {
      */
     public <E extends Exception> boolean runOnce(String name, LockOptions options, Job<E> job)
             throws E, InterruptedException {
-        Options chosen = Options.of(options).orCrashWait();
+        Options chosen = settings.waitsForCrashes()
+                ? Options.of(options).orCrashWait()
+                : Options.of(options).orNoWait();
         if (!chosen.isOnce()) {
             throw new IllegalArgumentException("runOnce requires the oncePer or strictlyOncePer option");
         }
@@ -246,7 +248,7 @@ public final class Holdfast implements AutoCloseable {
     /** Closes the client within its {@link HoldfastBuilder#shutdownTimeout}. See {@link #close(Duration)}. */
     @Override
     public void close() {
-        close(shutdownTimeout);
+        close(settings.shutdownTimeout());
     }
 
     /**

@@ -11,6 +11,7 @@ import holdfast.client.internal.http.Endpoint;
 import holdfast.client.internal.http.Endpoint.DefaultTls;
 import holdfast.client.internal.http.HttpTransport;
 import holdfast.client.internal.http.Transport;
+import holdfast.client.internal.memory.MemoryTransport;
 import java.net.http.HttpClient;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -166,21 +167,17 @@ public final class HoldfastBuilder {
                 endpoints != null ? endpoints : variable("HOLDFAST_ENDPOINTS").orElse("127.0.0.1:7101");
         DefaultTls withoutCerts = key == null ? DefaultTls.NEVER : DefaultTls.EXCEPT_LOOPBACK;
         List<Endpoint> nodes = Endpoint.parseAll(urls, context == null ? withoutCerts : DefaultTls.ALWAYS);
-        return build(nodes, new HttpTransport(nodes, context, key, httpCustomizer), CrashWait.MAX_MS);
+        return build(nodes, new HttpTransport(nodes, context, key, httpCustomizer));
     }
 
-    /** Returns a client of a simulated cluster. It has no {@link CrashWait}, which would make tests sleep. */
+    /** A client of an {@link InMemoryCluster} has no {@link CrashWait}, which would make tests sleep. */
     Holdfast build(List<Endpoint> nodes, Transport transport) {
-        return build(nodes, transport, 0);
-    }
-
-    private Holdfast build(List<Endpoint> nodes, Transport transport, long crashWaitMaxMs) {
         String label = owner != null ? owner : variable("HOLDFAST_OWNER").orElseGet(Owners::ofProcess);
         var settings = new Settings(
                 Owners.prefix(label),
                 ttlMs,
                 longPollMs,
-                crashWaitMaxMs,
+                !(transport instanceof MemoryTransport),
                 maxWaitingRequests,
                 shutdownTimeout,
                 variable("HOLDFAST_HOLDS").orElse(""),

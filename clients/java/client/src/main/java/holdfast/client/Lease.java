@@ -68,8 +68,7 @@ final class Lease {
         this.grant = response.body();
         this.token = grant.text("token");
         this.session = options.sessionLease();
-        this.deadline = new Deadline(grant.number("ttl_ms"), session != null, options.renewal());
-        deadline.extend(response);
+        this.deadline = new Deadline(response, options);
         scheduler.always(ended, this::cleanUp);
         scheduler.always(lapse, () -> reportLoss(Futures.join(lapse)));
         scheduler.always(releaseRequest, this::free);

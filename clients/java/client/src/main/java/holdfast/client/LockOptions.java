@@ -66,7 +66,7 @@ public sealed interface LockOptions permits Options {
     /**
      * Makes the hold one run of a schedule that all machines share, such as a cron expression. After
      * {@link Hold#complete}, others get {@link AlreadyDoneException} for the interval, less a tolerance for jitter.
-     * That period begins with its first call, whether or not that attempt succeeds.
+     * That period begins with the first call that gets the lock, whether or not that attempt succeeds.
      */
     LockOptions oncePer(Duration interval);
 

@@ -166,7 +166,10 @@ final class Options implements LockOptions, Renewal.Option {
         return fields.containsKey("once");
     }
 
-    /** Whether the interval has a tolerance. Its period then begins with the first call instead of the grant. */
+    /**
+     * Whether the interval has a tolerance. Its period then counts from the first call that gets the lock, instead of
+     * the grant.
+     */
     boolean isTolerant() {
         return isTolerant;
     }

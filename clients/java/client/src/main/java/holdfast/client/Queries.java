@@ -1,6 +1,7 @@
 package holdfast.client;
 
 import holdfast.client.internal.concurrent.Futures;
+import holdfast.client.internal.failover.Call;
 import holdfast.client.internal.http.Json;
 import holdfast.client.internal.http.Request;
 import java.util.ArrayList;
@@ -16,7 +17,12 @@ final class Queries {
     }
 
     Json lock(String name) {
-        return get(Request.path("locks", Limits.name(name), ""), "holders");
+        return bodyOf(startReading(name));
+    }
+
+    /** Starts a linearizable read of a lock, which the caller can cancel. */
+    Call startReading(String name) {
+        return start(Request.path("locks", Limits.name(name), ""), "holders");
     }
 
     LockState state(String name) {
@@ -57,10 +63,15 @@ final class Queries {
     }
 
     private Json get(String path, String requiredField) {
+        return bodyOf(start(path, requiredField));
+    }
+
+    private Call start(String path, String requiredField) {
         leases.checkOpen();
-        return Errors.successOf(Futures.join(leases.cluster()
-                        .call(Request.get(path), it -> it.has(requiredField))
-                        .outcome()))
-                .body();
+        return leases.cluster().call(Request.get(path), it -> it.has(requiredField));
+    }
+
+    private static Json bodyOf(Call call) {
+        return Errors.successOf(Futures.join(call.outcome())).body();
     }
 }

@@ -8,7 +8,7 @@ record Settings(
         String owner,
         long ttlMs,
         long longPollMs,
-        long crashWaitMaxMs,
+        boolean waitsForCrashes,
         int maxWaitingRequests,
         Duration shutdownTimeout,
         String enclosingHolds,

@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.Future;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 
@@ -42,13 +43,20 @@ class CrashWaitTest {
 
     CrashWaitTest() throws Exception {}
 
-    private void awaitWaiter(String lock) {
-        eventually(() -> others.state(lock).queueLength() == 1);
+    private long reads() {
+        return balancer.count("GET /v1/locks/");
+    }
+
+    /** Starts a call, and returns when it has read the lock at least once. */
+    private Future<Boolean> startWaiting(LockOptions options) {
+        var call = inThread(() -> locks.runOnce(name, options, Hold::check));
+        eventually(() -> reads() > 1);
+        return call;
     }
 
     private void assertSkippedWithoutWait(Holdfast client, LockOptions options) throws Exception {
         assertThat(client.runOnce(name, options, Hold::check)).isFalse();
-        assertThat(balancer.count("\"wait_ms\"")).isZero();
+        assertThat(reads()).isZero();
     }
 
     @Test
@@ -67,18 +75,67 @@ class CrashWaitTest {
     }
 
     @Test
-    void aJobThatKeepsItsLockIsSkippedAfterOneWait() throws Exception {
-        Hold running = others.lock(name, HOURLY.withTtl(ofSeconds(6)));
-        assertThat(locks.runOnce(name, HOURLY, Hold::check)).isFalse();
+    void aRunningJobIsSkippedLongBeforeItsFirstRegularRenewal() throws Exception {
+        LockOptions options = HOURLY.withTtl(ofSeconds(58));
+        assertThat(others.runOnce(
+                        name,
+                        options,
+                        held -> assertThat(locks.runOnce(name, options, Hold::check))
+                                .isFalse()))
+                .isTrue();
+        assertThat(misses).hasSize(1).allMatch(waited -> waited.toSeconds() < 15);
+    }
+
+    @Test
+    void aCallSkipsAfterARenewalWithoutJoiningTheQueue() throws Exception {
+        Hold running = others.lock(name, HOURLY.withTtl(ofSeconds(58)));
+        var call = startWaiting(HOURLY);
+        assertThat(others.state(name).queueLength()).isZero();
+        assertThat(call).isNotDone();
         running.verify();
-        assertThat(misses).hasSize(1).allMatch(waited -> waited.toSeconds() >= 2);
+        assertThat(call.get()).isFalse();
+        assertThat(balancer.count("/acquire")).isOne();
+    }
+
+    @Test
+    void aHolderInALiveSessionIsSkipped() throws Exception {
+        others.lock(name, HOURLY.session(others.openSession(ofSeconds(6))));
+        assertThat(locks.runOnce(name, HOURLY, Hold::check)).isFalse();
+        assertThat(reads()).isGreaterThan(1);
+    }
+
+    @Test
+    void theRetryOfAJobInACrashedSessionRuns() throws Exception {
+        others.lock(name, HOURLY.session(others.openSession(ofSeconds(3))));
+        others.close(ZERO); // This leaves the session to expire.
+        assertThat(locks.runOnce(name, HOURLY, Hold::check)).isTrue();
+    }
+
+    @Test
+    void aCallTakesThePermitOfACrashedHolderBesideALiveOne() throws Exception {
+        LockOptions options = HOURLY.withTtl(ofSeconds(58)).permits(1, 2);
+        Hold live = others.lock(name, options);
+        Hold crashing = others.lock(name, options);
+        var call = startWaiting(options);
+        live.verify();
+        crashing.expireAfter(ofSeconds(1));
+        assertThat(call.get()).isTrue();
+    }
+
+    @Test
+    void aCallSkipsWhenAllHoldersOfASemaphoreHaveRenewed() throws Exception {
+        LockOptions options = HOURLY.withTtl(ofSeconds(58)).permits(1, 2);
+        List<Hold> holders = List.of(others.lock(name, options), others.lock(name, options));
+        var call = startWaiting(options);
+        holders.forEach(Hold::verify);
+        assertThat(call.get()).isFalse();
+        assertThat(balancer.count("/acquire")).isOne();
     }
 
     @Test
     void aJobThatSucceedsDuringTheWaitIsNotRepeated() throws Exception {
         Hold running = others.lock(name, HOURLY);
-        var standby = inThread(() -> locks.runOnce(name, HOURLY, Hold::check));
-        awaitWaiter(name);
+        var standby = startWaiting(HOURLY);
         running.complete();
         assertThat(standby.get()).isFalse();
     }
@@ -102,16 +159,5 @@ class CrashWaitTest {
                 .build()) {
             assertSkippedWithoutWait(child, HOURLY);
         }
-    }
-
-    @Test
-    void aWaitThatWouldDeadlockSkips() throws Exception {
-        String second = name + "/2";
-        locks.lock(second, LockOptions.defaults().owner(second));
-        others.lock(name, HOURLY.owner(name));
-        var job = inThread(() -> others.lock(second, LockOptions.defaults().owner(name)));
-        awaitWaiter(second);
-        assertThat(locks.runOnce(name, HOURLY.owner(second), Hold::check)).isFalse();
-        assertThat(job).isNotDone();
     }
 }

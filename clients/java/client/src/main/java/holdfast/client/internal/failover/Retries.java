@@ -23,6 +23,7 @@ public final class Retries {
     private long tryTimeoutMs = 1000;
     private long pauseMs = PAUSE_MIN_MS;
     private boolean mayHaveHappened;
+    private boolean isRateLimited;
 
     public Retries(Cluster cluster) {
         this.cluster = cluster;
@@ -32,10 +33,11 @@ public final class Retries {
     public synchronized void failed(Node node, Exchange exchange, Failure failure) {
         failures.put(node, failure);
         mayHaveHappened |= failure.mayHaveHappened();
+        isRateLimited = failure.retryAfterMs() > 0;
         if (failure.cause() == Cause.TIMEOUT) {
             tryTimeoutMs = Math.min(2 * tryTimeoutMs, TRY_MAX_MS);
         }
-        if (failure.retryAfterMs() == 0) {
+        if (!isRateLimited) {
             node.avoidWayOf(exchange, failure);
             cluster.moveOnFrom(node);
         }
@@ -69,6 +71,11 @@ public final class Retries {
 
     public synchronized boolean mayHaveHappened() {
         return mayHaveHappened;
+    }
+
+    /** Whether the latest failure was a rate limit, which shows that a node is reachable. */
+    public synchronized boolean isRateLimited() {
+        return isRateLimited;
     }
 
     /** Summarizes the last failure of each node. */

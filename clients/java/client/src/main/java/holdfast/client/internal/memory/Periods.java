@@ -7,8 +7,8 @@ import java.util.Optional;
 /**
  * Decides which {@code once} requests a completed run covers.
  *
- * <p>If both have a call time, the period begins with its first call, whether or not that attempt succeeds. Otherwise,
- * it begins with the grant of the completed run.
+ * <p>If both have a call time, the period begins with the first call that gets the lock, whether or not that attempt
+ * succeeds. Otherwise, it begins with the grant of the completed run.
  */
 final class Periods {
     /** How long a completed run still covers the calls of its period, which may have been reconnecting. */
