@@ -89,6 +89,36 @@ def test_the_manuals_deposit_reports_success_exactly_if_it_is_committed(serve, p
     assert deposit() == (500, 2), "a stale fence must fail the request"
 
 
+REPOSITORY = """
+import asyncio, holdfast, psycopg
+from fastapi import BackgroundTasks
+
+locks = holdfast.Client(timeout=60)
+
+def send_mail(tasks: BackgroundTasks):
+    tasks.add_task(asyncio.Event().wait)
+"""
+
+
+def test_the_manuals_deposit_commits_under_the_lock_through_a_repository(serve, postgres, tmp_path):
+    db, env = postgres
+    db.execute("CREATE TABLE accounts AS SELECT 1 AS id, 0 AS balance")
+    app = example_with("FastAPI()")
+    for old, new in [
+        ("FastAPI()", "FastAPI(dependencies=[Depends(send_mail)])"),
+        ("@api.post", "def repository(db=Depends(database)):\n    return db\n\n@api.post"),
+        ("    db=Depends(database,", "    db=Depends(repository),\n    unused=Depends(database,"),
+    ]:
+        assert old in app
+        app = app.replace(old, new)
+    (tmp_path / "bank.py").write_text(REPOSITORY + app)
+    send = serve("bank:api", env=env)
+    for deposits in (1, 2):
+        # The lock is released before the response, but the repository's connection outlives the background task.
+        with send("/accounts/1/deposit", "POST") as response:
+            assert (response.status, *db.execute("SELECT balance FROM accounts").fetchone()) == (200, deposits)
+
+
 @pytest.mark.parametrize("paths", [["/train"] * 48, [f"/accounts/{number % 4}" for number in range(120)]])
 def test_dependencies_hold_their_locks_in_every_request_and_leave_none(get, locks, name, paths):
     def body(path):
