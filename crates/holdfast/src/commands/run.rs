@@ -32,6 +32,8 @@ mod watchdog;
 use std::ffi::c_int;
 use std::os::unix::process::ExitStatusExt;
 use std::process::{ExitCode, ExitStatus};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -52,7 +54,7 @@ use self::release::Release;
 use self::release_report::ReleaseReport;
 use self::signals::{Signals, signal_status};
 use self::supervision::{Ended, Supervision};
-use self::system::SignalMask;
+use self::system::{Pid, SignalMask};
 use self::terminal::Terminal;
 use self::watchdog::Watchdog;
 use super::locks::election;
@@ -167,10 +169,10 @@ fn run_on_this_thread(
         let client = api::client(&args.client)?;
         let mut stopped_by = None;
         let stop = async { stopped_by = Some(signals.next_fatal().await) };
-        let reporter = Arc::new(WaitReporter { is_quiet: args.quiet, blocked_by: Mutex::default() });
+        let reporter = Arc::new(WaitReporter { is_quiet: args.quiet, ..WaitReporter::default() });
         let acquired = tokio::select! {
             acquired = acquire(&client, target, args, wait, reporter.clone(), stop) => acquired,
-            never = no_leader::report(&args.name, client.endpoints(), &args.client.connection.credentials), if !args.quiet => match never {},
+            never = no_leader::report(args, wait, client.endpoints(), &reporter.has_response), if !args.quiet => match never {},
         };
         let guard = match acquired {
             Ok(guard) => guard,
@@ -182,14 +184,18 @@ fn run_on_this_thread(
 }
 
 /// Reports the holder that blocks the attempt.
+#[derive(Default)]
 struct WaitReporter {
     is_quiet: bool,
+    /// Whether any node has responded.
+    has_response: AtomicBool,
     /// The lock and its holder, after an attempt without a grant.
     blocked_by: Mutex<Option<(String, String)>>,
 }
 
 impl WaitReporter {
     fn take(&self, notice: WaitNotice) {
+        self.has_response.store(true, SeqCst);
         match notice {
             WaitNotice::Waiting { lock, holder } if !self.is_quiet => {
                 note(&format!("waiting for {lock:?}, {}", print::held_by(&holder)));
@@ -334,25 +340,22 @@ async fn under_lock(
     mask: SignalMask,
     other_children: OtherChildren,
 ) -> Result<ExitCode, Failure> {
-    let ended = supervise(target, args, client, &guard, signals, mask, other_children).await;
+    let (ended, watchdog) = match job_state(&guard, other_children) {
+        Ok(state) => supervise(target, args, client, &guard, signals, mask, &state).await,
+        Err(failure) => (Err(failure), None),
+    };
     let sent = Release::after(ended.as_ref().ok(), target.is_once()).send(client, &mut guard, signals).await;
     let report = ReleaseReport::of(&sent);
     report.messages.iter().for_each(|message| note(message));
+    if let Some(pid) = watchdog {
+        watchdog::reap(pid).await;
+    }
     let Ended { status, lost, .. } = ended?;
     Ok(ExitCode::from(if lost { LOST } else { report.status.unwrap_or_else(|| shell_status(status)) }))
 }
 
-/// Starts the command and its watchdog, and waits until nothing is left of the job.
-async fn supervise(
-    target: &Target<'_>,
-    args: &RunArgs,
-    client: &Client,
-    guard: &Guard,
-    signals: &mut Signals,
-    mask: SignalMask,
-    other_children: OtherChildren,
-) -> Result<Ended, Failure> {
-    let clock = client.clock();
+/// Prepares this process to track the processes of a job.
+fn job_state(guard: &Guard, other_children: OtherChildren) -> Result<JobState, Failure> {
     let descendants = match holdfast_os::adopt_orphans() {
         // The line of this hold in HOLDFAST_HOLDS is inherited even through a nested `holdfast lock`.
         Ok(()) => Descendants::new(holds_text(&guard.grants()[..1], &[]), other_children),
@@ -360,16 +363,30 @@ async fn supervise(
         Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => None,
         Err(error) => return Err(Failure::other(format!("cannot adopt orphans: {error}"))),
     };
-    let tag = descendants.as_ref().map(Descendants::command_tag);
-    let state = JobState::new(descendants)
-        .map_err(|error| Failure::other(format!("cannot allocate shared memory: {error}")))?;
+    JobState::new(descendants)
+        .map_err(|error| Failure::other(format!("cannot allocate shared memory: {error}")))
+}
+
+/// Starts the command and its watchdog, and waits until nothing is left of the job. Also returns the id of the watchdog,
+/// which is exiting by then.
+async fn supervise(
+    target: &Target<'_>,
+    args: &RunArgs,
+    client: &Client,
+    guard: &Guard,
+    signals: &mut Signals,
+    mask: SignalMask,
+    state: &JobState,
+) -> (Result<Ended, Failure>, Option<Pid>) {
+    let (clock, tag) = (client.clock(), state.command_tag());
     let terminal = Terminal::open();
     let deadline = guard.deadline().unwrap_or_else(|| clock.now());
     let times = StopTimes::before(deadline, guard.ttl(), args.kill_after);
     // The watchdog starts first, so that it inherits no files opened for the command.
-    let watchdog = Watchdog::start(clock, &state)
+    let watchdog = Watchdog::start(clock, state)
         .inspect_err(|error| note(&format!("the command will keep running if holdfast is killed: {error}")))
         .ok();
+    let watchdog_pid = watchdog.as_ref().map(|watchdog| watchdog.pid);
     let registration = watchdog.as_ref().map(|watchdog| watchdog.registration(times));
     let register = move || {
         if let Some(tag) = tag {
@@ -379,7 +396,7 @@ async fn supervise(
     };
     let terminal = terminal.as_ref();
     let command = command::with_environment(&args.command, guard, client, target.hidden_variables());
-    match command::start(command, times.terminate_at, register, clock.clone(), terminal, mask) {
+    let ended = match command::start(command, times.terminate_at, register, clock.clone(), terminal, mask) {
         Ok(main) => {
             let (job, awaited) = (state.job(main), target.awaited());
             Ok(Supervision::new(job, guard, clock, terminal, args, awaited, watchdog).run(signals).await)
@@ -388,7 +405,8 @@ async fn supervise(
             Err(Failure::new(LOST, lost_before_start(&args.name, LossReason::Deadline)))
         }
         Err(NotStarted::Failed(failure)) => Err(failure),
-    }
+    };
+    (ended, watchdog_pid)
 }
 
 /// The shell's convention: the exit code, or 128 plus the signal number.

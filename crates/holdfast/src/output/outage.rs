@@ -4,7 +4,7 @@
 
 use holdfast_client::Unanswered;
 
-pub(super) const CHECK_ENDPOINTS: &str =
+pub(crate) const CHECK_ENDPOINTS: &str =
     "Check that the cluster is running and that --endpoints (HOLDFAST_ENDPOINTS) lists its nodes.";
 const CHECK_STATUS: &str = "`holdfast cluster status` shows which nodes are reachable.";
 const CHECK_READINESS: &str = "`holdfast cluster status` shows the cause, and which nodes are ready.";

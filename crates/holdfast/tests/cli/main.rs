@@ -47,6 +47,7 @@ mod slots;
 mod statuses;
 mod trap_daemons;
 mod waiting;
+mod zombies;
 
 /// The body of a successful `GET`.
 async fn page_at(url: &str) -> String {

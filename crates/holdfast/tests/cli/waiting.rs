@@ -2,8 +2,11 @@
 
 use std::time::{Duration, Instant};
 
-use crate::fake::{Fake, Reply, released};
-use crate::processes::{Notes, agreeing, holdfast, lock, run, signal, status};
+use futures_util::future::join_all;
+use test_support::reserve_port;
+
+use crate::fake::{Fake, Reply, agree, released};
+use crate::processes::{Notes, agreeing, holdfast, lock, run, signal, status, stderr};
 
 #[tokio::test]
 async fn a_signal_ends_the_wait_within_a_second_and_leaves_the_queue() {
@@ -36,6 +39,34 @@ async fn a_signal_ends_the_wait_within_a_second_when_no_node_responds() {
     signal(child.id().unwrap(), libc::SIGTERM);
     assert_eq!(status(child).await, 143);
     assert!(began.elapsed() < Duration::from_millis(1_500), "{:?}", began.elapsed());
+}
+
+#[tokio::test]
+async fn endpoints_that_never_respond_are_reported_once_if_the_wait_continues() {
+    let refusing = format!("http://{}", reserve_port([127, 0, 0, 1]));
+    let hanging = Fake::start(|_| Reply::Hang).await;
+    let busy =
+        Fake::start(|seen| if seen.action == "acquire" { Reply::Hang } else { agree(seen, 60_000) }).await;
+    let (both, one_is_busy) =
+        (format!("{refusing}, {}", hanging.url()), format!("{refusing}, {}", busy.url()));
+    let case = async |(endpoints, arguments, expected): (&str, &str, usize)| {
+        let mut command = holdfast(endpoints);
+        command.args(arguments.split(' ')).args(["--", "true"]);
+        let stderr = stderr(&run(command).await);
+        assert_eq!(stderr.matches("no node has responded").count(), expected, "{arguments}: {stderr}");
+        assert_eq!(stderr.contains(&format!("for 10s at {endpoints}. Check")), expected == 1, "{stderr}");
+    };
+    let cases = [
+        (refusing.as_str(), "lock db --wait 13500ms", 1),
+        (both.as_str(), "elect db --wait 13500ms", 1),
+        (refusing.as_str(), "lock db --no-wait --timeout 13500ms", 1),
+        (refusing.as_str(), "lock db --wait 13500ms --quiet", 0),
+        (refusing.as_str(), "lock db --wait 11s", 0),
+        (refusing.as_str(), "lock db --no-wait", 0),
+        (refusing.as_str(), "lock db", 0),
+        (one_is_busy.as_str(), "lock db --wait 13500ms", 0),
+    ];
+    join_all(cases.map(case)).await;
 }
 
 #[tokio::test]

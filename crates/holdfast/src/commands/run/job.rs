@@ -68,6 +68,11 @@ impl JobState {
         })
     }
 
+    /// The [tag](Descendants::command_tag) that the command must set before exec.
+    pub(crate) fn command_tag(&self) -> Option<u64> {
+        self.descendants.as_ref().map(Descendants::command_tag)
+    }
+
     /// Records that a child of this process is not part of the job.
     pub(crate) fn exclude(&self, pid: Pid) {
         self.descendants.iter().for_each(|descendants| descendants.exclude(pid));

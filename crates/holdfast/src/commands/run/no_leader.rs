@@ -1,25 +1,74 @@
 //! Tells the user when a wait is for the cluster, and not for a holder.
 
 use std::convert::Infallible;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
-use holdfast_client::Credentials;
+use holdfast_client::{Credentials, Wait};
 
+use super::args::RunArgs;
 use crate::api::{self, CredentialArgs};
+use crate::output::duration;
 use crate::output::exit::note;
+use crate::output::outage::CHECK_ENDPOINTS;
 
 /// An election is over long before the first check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+/// If no node has responded for this long, the endpoints are probably wrong.
+const SILENCE: Duration = Duration::from_secs(10);
 const NOT_READY: u16 = 503;
 
-/// Says when the nodes lose their leader, and when they have one again. Poll it while the acquire runs.
-pub(super) async fn report(name: &str, endpoints: Vec<String>, credentials: &CredentialArgs) -> Infallible {
+/// Reports endpoints that never respond, and a cluster without a leader. Poll it while the acquire runs.
+///
+/// The caller also sets `has_response`, because a slow node can respond to the acquire and still fail every probe.
+pub(super) async fn report(
+    args: &RunArgs,
+    wait: Wait,
+    endpoints: Vec<String>,
+    has_response: &AtomicBool,
+) -> Infallible {
+    let name = &args.name;
+    let silence = async {
+        tokio::time::sleep(SILENCE).await;
+        if !has_response.load(SeqCst) && outlasts_silence(wait, args.client.timeout) {
+            note(&format!(
+                "waiting for {name:?}: no node has responded for {} at {}. {CHECK_ENDPOINTS}",
+                duration::text_of(SILENCE),
+                endpoints.join(", ")
+            ));
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        never = silence => never,
+        never = report_leader(name, &endpoints, &args.client.connection.credentials, has_response) => never,
+    }
+}
+
+/// Whether an acquire that never gets a response continues well beyond [`SILENCE`]. Otherwise, its error is about to say more.
+fn outlasts_silence(wait: Wait, timeout: Duration) -> bool {
+    let gives_up_after = match wait {
+        Wait::AtMost(wait) => wait.max(timeout),
+        Wait::No | Wait::Forever => timeout,
+    };
+    gives_up_after > SILENCE + CHECK_INTERVAL
+}
+
+/// Says when the nodes lose their leader, and when they have one again.
+async fn report_leader(
+    name: &str,
+    endpoints: &[String],
+    credentials: &CredentialArgs,
+    has_response: &AtomicBool,
+) -> Infallible {
     let mut had_leader = true;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         let Ok(credentials) = api::credentials(credentials) else { continue };
-        let Some(has_leader) = has_leader(&credentials, &endpoints).await else { continue };
+        let Some(has_leader) = has_leader(&credentials, endpoints).await else { continue };
+        has_response.store(true, SeqCst);
         match (std::mem::replace(&mut had_leader, has_leader), has_leader) {
             (true, false) => note(&format!(
                 "waiting for {name:?}: the reachable nodes have no leader or are not ready. Run `holdfast cluster status` for \

@@ -127,6 +127,12 @@ pub(crate) fn next_change() -> Option<(Pid, Change)> {
     Some((pid, change))
 }
 
+/// Reaps a child if it has exited, without blocking. Returns false only if the child is still running.
+pub(crate) fn try_reap(child: Pid) -> bool {
+    // SAFETY: a null pointer discards the status.
+    unsafe { libc::waitpid(child, std::ptr::null_mut(), libc::WNOHANG) != 0 }
+}
+
 /// Whether this process has a child, which may be a zombie.
 pub(crate) fn has_children() -> bool {
     // SAFETY: all zeros are a valid value of this plain structure.

@@ -15,6 +15,9 @@ use super::system::{self, Delivery, Pid};
 const SLICE: Duration = Duration::from_millis(250);
 /// The interval between two scans of the processes while the job is being stopped.
 const POLL_EVERY: Duration = Duration::from_millis(50);
+/// How long the watchdog may take to exit, and how often that is checked.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
+const EXIT_POLL_EVERY: Duration = Duration::from_millis(1);
 
 /// The process group, and the times of SIGTERM and SIGKILL in nanoseconds since boot. It fits into one atomic pipe
 /// write.
@@ -25,6 +28,7 @@ const DISMISSED: Schedule = [0; 3];
 
 /// The pipe to the watchdog. If it closes without [`Watchdog::dismiss`], the watchdog kills the group.
 pub(crate) struct Watchdog {
+    pub(crate) pid: Pid,
     pipe: io::PipeWriter,
     sent: Schedule,
 }
@@ -33,8 +37,9 @@ impl Watchdog {
     /// Starts the process in its own session, so that signals for this program's group do not reach it.
     pub(crate) fn start(clock: &Clock, state: &JobState) -> io::Result<Self> {
         let (reader, writer) = io::pipe()?;
-        state.exclude(system::fork_detached(OwnedFd::from(reader), |reader| watch(reader, clock, state))?);
-        Ok(Self { pipe: writer, sent: DISMISSED })
+        let pid = system::fork_detached(OwnedFd::from(reader), |reader| watch(reader, clock, state))?;
+        state.exclude(pid);
+        Ok(Self { pid, pipe: writer, sent: DISMISSED })
     }
 
     /// A function that the child calls before exec to register its group. So the command never runs unwatched.
@@ -60,6 +65,17 @@ impl Watchdog {
             let _ = self.pipe.write_all(&schedule.map(u64::to_ne_bytes).concat());
         }
     }
+}
+
+/// Reaps a watchdog whose pipe has been closed, because process 1 of a container may never do that. It gives up on a
+/// watchdog that does not exit in time, for example because it is suspended.
+pub(crate) async fn reap(pid: Pid) {
+    let exit = async {
+        while !system::try_reap(pid) {
+            tokio::time::sleep(EXIT_POLL_EVERY).await;
+        }
+    };
+    let _ = tokio::time::timeout(EXIT_TIMEOUT, exit).await;
 }
 
 fn schedule(group: Pid, StopTimes { terminate_at, kill_at }: StopTimes) -> Schedule {
@@ -158,7 +174,7 @@ mod tests {
         let (mut reader, writer) = io::pipe().unwrap();
         let start = Clock::from_fn(|| Duration::ZERO).now();
         let [terminate_at, kill_at] = [100, 500].map(|nanos| start.after(Duration::from_nanos(nanos)));
-        let watchdog = Watchdog { pipe: writer, sent: DISMISSED };
+        let watchdog = Watchdog { pid: 0, pipe: writer, sent: DISMISSED };
         watchdog.registration(StopTimes { terminate_at, kill_at })();
         let mut bytes = [0; SCHEDULE_LEN];
         reader.read_exact(&mut bytes).unwrap();
