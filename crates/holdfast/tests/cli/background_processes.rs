@@ -12,6 +12,16 @@ use crate::processes::{lives, signal, state, status, until, until_gone};
 const HELPER: &str =
     "tail -f /dev/null & echo $! > @helper; until grep -qx tail /proc/$!/comm; do sleep 0.02; done";
 
+/// A script's own timeout, whose subshell is killed after the work. Its `sleep` stays behind.
+const LEFTOVER_SLEEP: &str = "(sleep 300 & echo $! > @helper; wait; kill $$) & timer=$!
+    until [ -s @helper ] && grep -qx sleep /proc/$(cat @helper)/comm; do sleep 0.02; done; kill -KILL $timer";
+
+/// Starts a Bash script as a `--once` job.
+fn once_in_bash(jobs: &Jobs, options: &[&str], script: &str) -> Child {
+    jobs.write("job", script);
+    jobs.lock(&[&["--once", "1h"], options].concat(), "exec bash @job").spawn().unwrap()
+}
+
 /// Exits with 0 while a worker is still running.
 fn leaving(worker: &str) -> String {
     format!("{worker} & until [ -s @pid ]; do sleep 0.02; done; echo $$ > @main")
@@ -72,6 +82,82 @@ async fn a_long_wait_is_reported_and_a_helper_is_stopped_only_after_the_work() {
         "{}",
         jobs.stderr()
     );
+}
+
+#[tokio::test]
+async fn a_leftover_sleep_is_stopped_with_or_without_a_logger() {
+    let case = async |setup: &str| {
+        let jobs = Jobs::new().await;
+        let script = format!("{setup}; {LEFTOVER_SLEEP}; echo finished");
+        let child = once_in_bash(&jobs, &["--kill-after", "1s"], &script);
+        assert_eq!((status(child).await, jobs.releases()), (0, vec![true]), "{setup}");
+        let (helper, stderr) = (jobs.notes.pid("helper").await, jobs.stderr());
+        assert!(!lives(helper) && stderr.contains(&format!("stopping \"sleep\" (pid {helper})")), "{stderr}");
+        assert!(!stderr.contains("the lock stays held"), "{stderr}");
+        assert!(jobs.notes.read("log").unwrap().contains("finished\n"), "{setup}");
+    };
+    let setups = [
+        "exec > @log",
+        "exec > >(tee @log) 2>&1",
+        "exec > >(tee @log) 2> >(tee @errors)",
+        "exec > >(tee @log) 2>&1; trap '' TERM",
+        "exec > >(tee @log) 2>&1; set -m", // The helper is outside the command's group.
+    ];
+    join_all(setups.map(case)).await;
+}
+
+#[tokio::test]
+async fn a_sleep_with_work_after_it_is_awaited() {
+    let case = async |setup: &str| {
+        let jobs = Jobs::new().await;
+        let script = format!("{setup}; (sleep 300 & echo $! > @helper; wait; echo uploaded) &");
+        let child = once_in_bash(&jobs, &[], &script);
+        until("the notice", || jobs.stderr().contains("the lock stays held").then_some(())).await;
+        assert!(jobs.releases().is_empty() && !jobs.stderr().contains("stopping"), "{}", jobs.stderr());
+        signal(jobs.notes.pid("helper").await, libc::SIGTERM);
+        assert_eq!((status(child).await, jobs.releases()), (0, vec![true]), "{setup}");
+        assert_eq!(jobs.notes.read("log").as_deref(), Some("uploaded\n"), "{setup}");
+    };
+    join_all(["exec > @log", "exec > >(tee @log)"].map(case)).await;
+}
+
+/// The `tee` cannot open its file, which is a named pipe, until the test reads from it.
+#[tokio::test]
+async fn a_slow_tee_is_awaited_with_or_without_a_helper() {
+    let case = async |(leftover, notice): (&str, &str)| {
+        let jobs = Jobs::new().await;
+        let script = format!("mkfifo @copy; exec > >(tee @copy); {leftover}; seq 1000");
+        let child = once_in_bash(&jobs, &["--kill-after", "1ms"], &script);
+        until("the notice", || jobs.stderr().contains(notice).then_some(())).await;
+        if leftover == LEFTOVER_SLEEP {
+            until_gone(jobs.notes.pid("helper").await).await;
+        }
+        assert!(jobs.releases().is_empty(), "{}", jobs.stderr());
+        assert_eq!(status(jobs.shell("sh", "seq 1000 | cmp - @copy").spawn().unwrap()).await, 0);
+        assert_eq!((status(child).await, jobs.releases()), (0, vec![true]), "{notice}");
+    };
+    join_all([("true", "the lock stays held"), (LEFTOVER_SLEEP, "and waiting for \"tee\"")].map(case)).await;
+}
+
+#[tokio::test]
+async fn an_early_limit_stops_a_leftover_sleep_and_only_an_unfinished_tee_fails_the_job() {
+    let case = async |(limit, setup, expected): ([&str; 2], &str, i32)| {
+        let max_hold = (limit[0] == "--max-hold").then_some(Duration::from_secs(9));
+        let jobs = Jobs::with_lease(60_000, max_hold).await;
+        let options = [limit, ["--kill-after", "1s"]].concat();
+        let child = once_in_bash(&jobs, &options, &format!("{setup}; {LEFTOVER_SLEEP}"));
+        assert_eq!(status(child).await, expected, "{limit:?} {setup}: {}", jobs.stderr());
+        assert_eq!(jobs.releases().contains(&true), expected == 0, "{limit:?} {setup}");
+        assert!(!lives(jobs.notes.pid("helper").await));
+    };
+    let (logger, blocked_logger) = ("exec > >(tee @log)", "mkfifo @log; exec > >(tee @log)");
+    let cases = [
+        (["--max-hold", "9s"], "true", 0),
+        (["--max-hold", "9s"], logger, 0),
+        (["--max-hold", "9s"], blocked_logger, 76),
+        (["--background-wait", "200ms"], logger, 0),
+    ];
+    join_all(cases.map(case)).await;
 }
 
 #[tokio::test]

@@ -1,11 +1,12 @@
 //! Decides how long the background processes of a successful command may keep the lock.
 
+use std::ffi::c_int;
 use std::time::Duration;
 
 use holdfast_client::Moment;
 use holdfast_os::Process;
 
-use super::helpers::is_helper;
+use super::helpers::{is_helper, is_tee};
 use super::stop_report::list;
 use super::system::Pid;
 use crate::output::duration;
@@ -13,6 +14,8 @@ use crate::output::exit::note;
 
 /// How long after the command's exit its helpers are stopped, and a longer wait is reported.
 const SHORT_WAIT: Duration = Duration::from_secs(10);
+/// The most time that a `tee` gets between the early stop of its helpers and the SIGTERM at the end of the lease.
+const TEE_LEAD_MAX: Duration = Duration::from_secs(2);
 
 /// What the release waits for after a successful command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +31,11 @@ pub(super) enum Awaited {
 pub(super) struct BackgroundWait {
     short_end: Moment,
     limit: Option<Moment>,
-    is_reported: bool,
+    kill_after: Duration,
+    /// When the helpers beside a `tee` get SIGKILL. `None` until they have had SIGTERM.
+    kill_helpers_at: Option<Moment>,
+    /// `None` once the wait has been reported.
+    report_at: Option<Moment>,
 }
 
 /// The last part of a wait, after which the rest of the group is stopped and the command's success stands.
@@ -46,11 +53,49 @@ enum DrainLimit {
 }
 
 impl BackgroundWait {
-    pub(super) fn new(exited_at: Moment, limit: Option<Duration>) -> Self {
+    pub(super) fn new(exited_at: Moment, limit: Option<Duration>, kill_after: Duration) -> Self {
+        let short_end = exited_at.after(SHORT_WAIT);
         Self {
-            short_end: exited_at.after(SHORT_WAIT),
+            short_end,
             limit: limit.map(|limit| exited_at.after(limit)),
-            is_reported: false,
+            kill_after,
+            kill_helpers_at: None,
+            report_at: Some(short_end),
+        }
+    }
+
+    /// Stops the helpers once only they and `tee` processes remain, so that each `tee` reaches the end of its input. The
+    /// wait continues. `terminate_at` is when the whole job will be stopped, unless the lease is renewed.
+    pub(super) fn stop_helpers_beside_tee(
+        &mut self,
+        running: &[Process],
+        now: Moment,
+        terminate_at: Option<Moment>,
+        ttl: Duration,
+    ) {
+        // A `tee` that is still running at the end of the lease would make the job fail.
+        let is_lease_ending = terminate_at.is_some_and(|at| now >= at.before((ttl / 6).min(TEE_LEAD_MAX)));
+        if (now < self.short_end && !is_lease_ending) || self.limit.is_some_and(|limit| now >= limit) {
+            return;
+        }
+        let (helpers, others): (Vec<Process>, Vec<Process>) = running.iter().partition(|it| is_helper(it));
+        if helpers.is_empty() || others.is_empty() || !others.iter().all(is_tee) {
+            return;
+        }
+        match self.kill_helpers_at {
+            None => {
+                signal_each(&helpers, libc::SIGTERM);
+                signal_each(&helpers, libc::SIGCONT); // A stopped process would not handle the signal.
+                note(&format!(
+                    "the command succeeded, but its background processes did not finish: stopping {}, and waiting for {}",
+                    list(&helpers),
+                    list(&others)
+                ));
+                self.kill_helpers_at = Some(now.after(self.kill_after));
+                self.report_at = Some(now.after(SHORT_WAIT));
+            }
+            Some(kill_at) if now >= kill_at => signal_each(&helpers, libc::SIGKILL),
+            Some(_) => {}
         }
     }
 
@@ -73,7 +118,7 @@ impl BackgroundWait {
             }
             return Some(Drain { until, limit: DrainLimit::BackgroundWait });
         }
-        if now >= self.short_end && !std::mem::replace(&mut self.is_reported, true) {
+        if self.report_at.take_if(|at| now >= *at).is_some() {
             note(&format!(
                 "the command succeeded, but the lock stays held until its background processes exit: {}. To avoid the wait, stop background \
                  processes in the script, start a service with setsid, or set a limit with --background-wait",
@@ -85,11 +130,18 @@ impl BackgroundWait {
 
     /// Whether the wait has already lasted long, so that frequent scans would only waste CPU time.
     pub(super) fn is_long(self) -> bool {
-        self.is_reported
+        self.report_at.is_none()
     }
 
     pub(super) fn limit(self) -> Option<Moment> {
         self.limit
+    }
+}
+
+/// A process that cannot be signalled is still awaited, and is reported like any other.
+fn signal_each(processes: &[Process], signal: c_int) {
+    for process in processes {
+        let _ = holdfast_os::signal_process(process, signal);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Recognises the helpers that never exit by themselves and have no work to lose. `holdfast lock` stops them after a
+//! Recognises the helpers, which have no work to lose but may run for a long time. `holdfast lock` stops them after a
 //! successful command instead of waiting for them.
 //!
 //! The list is exact, and the manual names every entry. Any other process may be working, including a helper's child.
@@ -9,15 +9,24 @@ use holdfast_os::Process;
 const TAIL_VALUES: &str = "cns";
 const SSH_VALUES: &str = "BDEFIJLOPQRSWbceilmopw";
 
-/// Whether a process is `tail -f`, `ssh -W`, `ssh -N` or Git's credential cache.
+/// Whether a process is `sleep`, `tail -f`, `ssh -W`, `ssh -N` or Git's credential cache.
 pub(super) fn is_helper(process: &Process) -> bool {
     holdfast_os::arguments(process.pid)
         .is_some_and(|words| is_helper_command(&words.iter().map(String::as_str).collect::<Vec<_>>()))
 }
 
+/// Whether a process is `tee`. It is no helper, because it may still be writing. However, it cannot exit while a helper
+/// keeps its input open.
+pub(super) fn is_tee(process: &Process) -> bool {
+    let path = holdfast_os::arguments(process.pid).and_then(|words| words.into_iter().next());
+    path.is_some_and(|path| path.rsplit('/').next() == Some("tee"))
+}
+
 fn is_helper_command(words: &[&str]) -> bool {
     let Some((path, arguments)) = words.split_first() else { return false };
     match path.rsplit('/').next() {
+        // A shell that has work to do after its `sleep` is still running, and is no helper.
+        Some("sleep") => true,
         Some("tail") => {
             let is_follow = |word: &&str| word.split('=').next() == Some("--follow");
             arguments.iter().any(is_follow)
@@ -64,6 +73,8 @@ mod tests {
     #[test]
     fn the_helpers_of_the_manual_are_recognised_in_each_spelling() {
         for line in [
+            "sleep 3600",
+            "/bin/sleep infinity",
             "tail -f log",
             "/usr/bin/tail -n 0 -F a b",
             "tail -qfn0 log",
@@ -87,6 +98,8 @@ mod tests {
             "tail -n +2 file",
             "tail --files -- -f",
             "retail -f",
+            "sh -c sleep 60; ./upload",
+            "tee log",
             "sh -c tail -f log",
             "ssh db ./backup",
             "ssh db wget -N url",

@@ -213,6 +213,7 @@ impl<'a> Supervision<'a> {
         if self.reap_children() || received_termination().is_some() || self.job.is_stopped_by_watchdog() {
             return false;
         }
+        wait.stop_helpers_beside_tee(&running, now, self.terminate_at(), self.guard.ttl());
         match wait.check(&running, self.job.main, now) {
             Some(drain) => self.drain(drain),
             None => self.phase = Phase::Waiting(wait),
@@ -305,7 +306,9 @@ impl<'a> Supervision<'a> {
             // A shell's background processes ignore SIGINT, so Ctrl-C has to reach this process to end the wait.
             self.job_control.take_terminal();
             match self.awaited {
-                Awaited::Job { limit } => self.phase = Phase::Waiting(BackgroundWait::new(now, limit)),
+                Awaited::Job { limit } => {
+                    self.phase = Phase::Waiting(BackgroundWait::new(now, limit, self.kill_after));
+                }
                 Awaited::Group => self.drain(Drain::for_kill_after(now.after(self.kill_after))),
             }
         }
@@ -467,8 +470,12 @@ impl<'a> Supervision<'a> {
             | Phase::Stopping { kill_at: at, .. } => Some(at.min(poll_at)),
             Phase::Killing { .. } => Some(poll_at),
         };
-        let terminate_at = self.guard.deadline().map(|deadline| self.stop_times(deadline).terminate_at);
-        for_phase.into_iter().chain(terminate_at.filter(|at| *at > checked_at)).min()
+        for_phase.into_iter().chain(self.terminate_at().filter(|at| *at > checked_at)).min()
+    }
+
+    /// When the job gets SIGTERM unless the lease is renewed. `None` if the lock is no longer held.
+    fn terminate_at(&self) -> Option<Moment> {
+        self.guard.deadline().map(|deadline| self.stop_times(deadline).terminate_at)
     }
 
     fn handle_signal(&mut self, number: c_int) {
