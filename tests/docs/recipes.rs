@@ -9,6 +9,9 @@ use crate::{block_of, root};
 
 const SCHEDULED_JOBS: &str = "docs/guide/scheduled-jobs.md";
 const JOBS: &str = "docs/guide/jobs.md";
+const SIGNALS: &str = "docs/reference/signals.md";
+/// Stands in for a process that never exits. `sleep` would not do, because `holdfast lock` stops it as a helper.
+const ENDLESS: &str = "python3 -c 'import signal; signal.alarm(600); signal.pause()'";
 
 fn install(terminal: &mut Terminal, name: &str, script: &str) {
     terminal.run(&format!("cat >{name} <<'END'\n{script}\nEND\nchmod +x {name}"), "").unwrap();
@@ -82,7 +85,7 @@ async fn the_script_of_the_page_locks_itself() {
 async fn a_script_that_stops_its_tunnel_releases_the_lock_with_its_own_status() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
-    let script = block_of(JOBS, "sh", "tunnel").replace("kubectl port-forward service/db 5432", "sleep 600");
+    let script = block_of(JOBS, "sh", "tunnel").replace("kubectl port-forward service/db 5432", ENDLESS);
     for status in [0, 3] {
         install(&mut terminal, "job", &format!("{script}\nexit {status}"));
         let lines = "timeout 60 holdfast lock deploy -- sh job && echo status0 || echo status$?";
@@ -118,17 +121,74 @@ async fn the_unit_of_an_elected_service_counts_a_stop_but_not_a_failure_as_a_suc
     }
 }
 
-/// Like Docker, the stop sends the image's signal to the entry point.
+/// Like Docker, the stop sends the image's signal to the container's command.
 #[tokio::test]
 async fn a_stopped_container_fails_and_leaves_its_run_to_the_next_one() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
-    let dockerfile = block_of(JOBS, "dockerfile", "ENTRYPOINT");
-    let entry_point: Vec<String> = serde_json::from_str(setting(&dockerfile, "ENTRYPOINT ")).unwrap();
-    let (entry_point, signal) = (entry_point.join(" "), setting(&dockerfile, "STOPSIGNAL SIG"));
+    let dockerfile = block_of(JOBS, "dockerfile", "CMD").replace("\\\n", "");
+    assert!(!dockerfile.contains("ENTRYPOINT"), "every command in the container would count as the job");
+    let command: Vec<String> = serde_json::from_str(setting(&dockerfile, "CMD ")).unwrap();
+    let command = command.join(" ").replace("python /send_invoices.py", "./job");
+    let signal = setting(&dockerfile, "STOPSIGNAL SIG");
     let job =
         format!("#!/bin/sh\ntrap 'exit 0' {signal}; kill -{signal} $PPID; while :; do sleep 0.05; done");
     install(&mut terminal, "job", &job);
-    terminal.run(&format!("{entry_point} ./job || echo status$?"), "status143\n").unwrap();
-    terminal.run(&format!("{entry_point} echo retried"), "retried\n").unwrap();
+    terminal.run(&format!("{command} || echo status$?"), "status143\n").unwrap();
+    install(&mut terminal, "job", "#!/bin/sh\necho retried");
+    terminal.run(&command, "retried\n").unwrap();
+}
+
+#[tokio::test]
+async fn a_display_that_starts_before_the_lock_is_not_awaited() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let script = block_of(JOBS, "sh", "Xvfb")
+        .replace("Xvfb :99 &", &format!("{ENDLESS} >/dev/null 2>&1 & echo $! >display"))
+        .replace("python job.py", "echo rendered");
+    install(&mut terminal, "start", &script);
+    terminal.run("timeout 60 ./start && kill $(cat display) && echo ended", "rendered\nended\n").unwrap();
+}
+
+#[tokio::test]
+async fn the_crontab_for_a_container_needs_neither_a_path_nor_an_inherited_variable() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let line = setting(&block_of(JOBS, "crontab", "holdfast lock"), "0 4 * * * ")
+        .replace("n1:7101,n2:7101,n3:7101", cluster.client(1).url())
+        .replace("/usr/local/bin", ".");
+    install(&mut terminal, "cron", &line);
+    install(&mut terminal, "create-invoices", "#!/bin/sh\necho created");
+    let run = "env -i PATH=/nowhere /bin/sh cron";
+    terminal.run(&format!("ln -s $(command -v holdfast) .; {run}; {run}"), "created\n").unwrap();
+}
+
+/// PostgreSQL does not run as root, so the script's `pg_ctl` changes the user if necessary.
+#[tokio::test]
+async fn a_logged_backup_restarts_its_database_after_a_success_and_after_a_stop() {
+    let Some(_) = require_program("pg_virtualenv") else { return };
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    let wrapper = r#"#!/bin/sh
+        [ $(id -u) != 0 ] || as_user='setpriv --reuid 65534 --regid 65534 --clear-groups'
+        PGDATA=$PWD/data exec $as_user $(ls /usr/lib/postgresql/*/bin/pg_ctl | tail -n 1) "$@""#;
+    install(&mut terminal, "pg_ctl", wrapper);
+    // A handler that prints first never reaches `pg_ctl` if the stop has killed the `tee`.
+    let job = block_of(SIGNALS, "sh", "pg_ctl stop").replace("trap 'pg_ctl", "trap 'echo restarting; pg_ctl");
+    install(&mut terminal, "job", &job);
+    install(&mut terminal, "backup", "#!/bin/sh\n[ -z $STOP ] || { kill $(cat supervisor); exec sleep 60; }");
+    let steps = r#"PATH=$PWD:$PATH
+        chmod 777 .
+        pg_ctl initdb -o --no-sync >&2
+        printf '%s\n' "listen_addresses = ''" "unix_socket_directories = '$PWD'" 'fsync = off' >>data/postgresql.conf
+        trap 'pg_ctl stop -m immediate >&2' EXIT
+        pg_ctl start -l postgres.log >&2
+        for stop in '' yes; do
+            STOP=$stop timeout 60 sh -c 'echo $$ >supervisor; exec holdfast lock backup --kill-after 1m -- bash job' >&2 &&
+                echo status0 || echo status$?
+            pg_ctl status >&2 && echo running
+        done
+        [ $(grep -c 'server started' backup.log) = 2 ] && echo logged"#;
+    install(&mut terminal, "steps", steps);
+    terminal.run("LC_ALL=C sh -e steps", "status0\nrunning\nstatus143\nrunning\nlogged\n").unwrap();
 }
