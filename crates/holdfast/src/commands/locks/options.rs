@@ -89,8 +89,8 @@ pub(crate) struct HoldOptionArgs {
     /// Expire the hold this long after the grant, even if it is renewed, 100ms to 366d
     #[arg(long, env = "HOLDFAST_MAX_HOLD", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) max_hold: Option<Duration>,
-    /// Allow only one completed run per interval, 1ms to 366d. The interval begins with its first call, even if that attempt
-    /// fails, and is shortened like --min-hold
+    /// Allow only one completed run per interval, 1ms to 366d. The interval begins with the first call that gets the lock,
+    /// even if its run fails, and is shortened like --min-hold
     #[arg(long, env = "HOLDFAST_ONCE", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) once: Option<Duration>,
     /// Do not shorten --once and --min-hold, and count --once from the grant. Choose it for callers without a common
