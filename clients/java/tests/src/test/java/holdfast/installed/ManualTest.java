@@ -1,13 +1,21 @@
 package holdfast.installed;
 
+import static holdfast.testbed.Waiting.eventually;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import holdfast.spring.shedlock.HoldfastLockProvider;
 import holdfast.testbed.Nodes;
 import holdfast.testbed.Postgres;
 import holdfast.testbed.Sandbox;
 import java.nio.file.Files;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
+import java.util.Optional;
 import java.util.regex.Pattern;
+import net.javacrumbs.shedlock.core.LockConfiguration;
+import net.javacrumbs.shedlock.core.LockProvider;
+import net.javacrumbs.shedlock.core.SimpleLock;
 import org.junit.jupiter.api.Test;
 
 /** Compiles and runs the Java blocks of the manual. Each is a program, a method of a bean, or statements. */
@@ -92,6 +100,32 @@ class ManualTest {
             assertThat(postgres.sql().queryForList("SELECT lock_name FROM holdfast_fences", String.class))
                     .containsExactly("order/7");
         }
+    }
+
+    /** The ShedLock steps delete {@code KeepAliveLockProvider}, which extended a short {@code lockAtMostFor}. */
+    @Test
+    void aShedLockJobRunsAloneOnlyIfLockAtMostForOutlastsIt() {
+        Duration tooShort = Duration.ofSeconds(3);
+        Duration raised = Duration.ofHours(1);
+        try (var secondClient = Nodes.shared().client()) {
+            var second = new HoldfastLockProvider(secondClient);
+            try (var firstClient = Nodes.shared().client()) {
+                var first = new HoldfastLockProvider(firstClient);
+                assertThat(startJob(first, raised)).isPresent();
+                assertThat(startJob(first, tooShort)).isPresent();
+
+                eventually(() -> startJob(second, tooShort).isPresent());
+                assertThat(startJob(second, raised)).isEmpty();
+            }
+            assertThat(startJob(second, raised))
+                    .as("after a deploy has stopped the job's instance")
+                    .isEmpty();
+        }
+    }
+
+    private static Optional<SimpleLock> startJob(LockProvider instance, Duration lockAtMostFor) {
+        return instance.lock(
+                new LockConfiguration(Instant.now(), "manual/" + lockAtMostFor, lockAtMostFor, Duration.ZERO));
     }
 
     private static List<String> matches(String regex, String text) {
