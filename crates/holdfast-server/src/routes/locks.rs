@@ -18,7 +18,7 @@ use crate::http::{
 /// Acquires a lock, optionally waiting for it.
 ///
 /// With `once`, send the header `Holdfast-Elapsed-Ms` in every retry: how many milliseconds ago this call began. The period
-/// then begins with the job's first call.
+/// then begins with the first call that gets the lock.
 // The header is not declared as a parameter, because generated clients would take it before the optional body.
 #[utoipa::path(post, path = "/v1/locks/{name}/acquire", request_body = Option<AcquireRequest>,
     responses((status = OK, description = "The grant.", body = Grant)))]
