@@ -84,7 +84,7 @@ export function followLink() {
   const changes = (...names) => names.some((name) => chosen[name] !== state[name]);
   const isOtherSearch = changes('find', 'prefix');
   if (isOtherSearch) Object.assign(state, { seq: null, events: [], paused: null });
-  if (isOtherSearch || changes('filter', 'page')) state.overview = null;
+  if (isOtherSearch || changes('filter', 'holder', 'page')) state.overview = null;
   if (changes('page')) Object.assign(state, { sessions: null, redis: null });
   if (changes('page', 'after') || chosen.selected) window.scrollTo(0, 0);
   Object.assign(state, chosen, { detail: null, outcome: null, ending: null });
@@ -112,7 +112,7 @@ export const search = () => showMatches(['overview', 'events'].includes(state.pa
 
 /** Shows all matches, and then opens the lock or the owner with exactly that name, unless the user has moved on. */
 export async function submitSearch() {
-  showMatches(state.page === 'events' ? 'events' : 'locks', { filter: '', prefix: '' });
+  showMatches(state.page === 'events' ? 'events' : 'locks', { filter: '', prefix: '', holder: '' });
   const [{ find }, { hash }] = [state, location];
   // If this fails, the matches stay on the screen, and their own read reports the problem.
   const exact = await findExact(find, AbortSignal.timeout(TIMEOUT_MS)).catch(() => null);
@@ -157,7 +157,7 @@ export const ACTIONS = {
     byId('tree').focus();
   },
   showAll() {
-    choose({ prefix: '', find: '', filter: '' });
+    choose({ prefix: '', find: '', holder: '', filter: '' });
     byId('find').focus();
   },
   eventFilter: (eventFilter) => Object.assign(state, { eventFilter }),

@@ -203,6 +203,8 @@ function recover(error) {
     return 0;
   }
   state.failure = error;
+  if (error instanceof Refusal && error.code) state.readError = { node: state.node, message: error.message };
+  else state.silentAt.set(state.node, now());
   if (!(error instanceof Refusal) || state.cluster?.health.status === 'ok') state.isClusterCurrent = false;
   state.node = state.nodes[(state.nodes.indexOf(state.node) + 1) % state.nodes.length];
   return state.node === location.origin || hasNoLeader() ? READ_GAP_MS : 100;

@@ -18,8 +18,8 @@ async function readMatches(search, query, signal) {
 
 /** The node counts and ranks. The console computes no verdict from the rows that it has. */
 function readOverview(signal) {
-  const { prefix, find, order, reverse, limit, after, filter } = state;
-  const list = { order, reverse, limit, after, ...(filter && { [filter]: true }) };
+  const { prefix, find, holder, order, reverse, limit, after, filter } = state;
+  const list = { owner: holder, order, reverse, limit, after, ...(filter && { [filter]: true }) };
   const summary = { limit: isNarrowed() ? ROWS : 1, step_ms: RANGES_MS[state.range] / 60 };
   return readMatches(find, { ...(state.page === 'locks' ? list : summary), prefix }, signal);
 }
@@ -111,7 +111,8 @@ export async function readAll(signal) {
     stamped(get('/v1/cluster/nodes', {}, signal)),
     read && stamped(read(signal)),
   ]);
-  state.reports = nodes ?? [];
+  Object.assign(state, { reports: nodes ?? [], readError: null });
+  if (hasNoLeader() && state.cluster.node_id !== state.currentId) state.isAgeKnown = false;
   // The user may have asked for something else meanwhile.
   if (asked !== reads.requests) reads.isHistoryOld = true;
   else if (field) state[field] = response;

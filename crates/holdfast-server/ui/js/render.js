@@ -4,6 +4,7 @@ import { byId, foreign, quiet, show } from './dom.js';
 import { elapsed, isLive, mayRead, state } from './state.js';
 import { attentionView, hintsView, lossesView, matchesView, totalsView } from './views/attention.js';
 import { chartsNote, drawCharts, rangesView } from './views/charts.js';
+import { placeholder } from './views/controls.js';
 import { detailView, outcomeView } from './views/detail.js';
 import { renderEnding } from './views/end_form.js';
 import { eventChoicesView, eventsView, scopesView } from './views/events.js';
@@ -18,7 +19,7 @@ import { filtersView, listView, pagesView, treeView } from './views/table.js';
 const of = (field, view) => () => {
   const response = state[field];
   if (response?.refusal) return quiet(foreign(response.refusal));
-  return response ? view(response, elapsed(response)) : quiet('Loading…');
+  return response ? view(response, elapsed(response)) : placeholder();
 };
 
 /** The view of each element, by its id. Only those of the page that is shown are drawn. */
@@ -63,7 +64,7 @@ function renderTitle() {
 
 export function render() {
   const focused = document.activeElement;
-  if (isLive()) state.currentAt = state.heardAt;
+  if (isLive()) Object.assign(state, { currentAt: state.heardAt, currentId: state.cluster?.node_id, isAgeKnown: true });
   renderTitle();
   show('health', healthView());
   show('freshness', freshnessView());

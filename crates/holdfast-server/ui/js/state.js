@@ -39,6 +39,7 @@ export const CHOICES = {
   page: 'overview',
   find: '',
   prefix: '',
+  holder: '',
   filter: '',
   order: 'name',
   reverse: '',
@@ -69,6 +70,8 @@ export const noData = () => ({
   detail: null,
   sessions: null,
   redis: null,
+  /** The last error response from a node, as `{node, message}`, until a read succeeds. */
+  readError: null,
   /** The last lock event that has arrived. */
   seq: null,
   events: [],
@@ -97,6 +100,12 @@ export const state = {
   /** When a node last answered, and when the data was last known to be current. */
   heardAt: -Infinity,
   currentAt: null,
+  /** The id of the node that the data came from at `currentAt`. */
+  currentId: null,
+  /** False after a stale read from another node, which may have been cut off long before `currentAt`. */
+  isAgeKnown: true,
+  /** When each origin last failed to answer. */
+  silentAt: new Map(),
   failure: null,
   /** The readable name or prefix whose events are shown, written as in the access policy. */
   scope: '*',
@@ -116,18 +125,32 @@ export const matches = (pattern, name) =>
   pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern;
 export const mayOperate = (name) => state.permissions?.operate.some((pattern) => matches(pattern, name));
 export const mayRead = () => state.permissions?.read.length > 0;
-export const isNarrowed = () => Boolean(state.find || state.prefix);
+export const isNarrowed = () => Boolean(state.find || state.prefix || state.holder);
 /** How far back an overview's refusals and losses are complete. For all locks they are counted without their names. */
 export const countedMs = ({ restricted, covers_ms: byLockMs, timeline }) =>
   isNarrowed() || restricted ? byLockMs : timeline.covers_ms;
 export const hasNoLeader = () => state.cluster?.leader_id === null;
 export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS && !hasNoLeader();
-export const isUnreachable = () => !state.isStreaming && state.failure !== null && now() - state.heardAt > TIMEOUT_MS;
+/** Whether every node has been tried in vain since the last answer. */
+export const isUnreachable = () =>
+  !state.isStreaming &&
+  state.failure !== null &&
+  now() - state.heardAt > TIMEOUT_MS &&
+  state.nodes.every((node) => state.silentAt.get(node) > state.heardAt);
+/** A removed node that is still running can list itself as a member, and then reports its removal only in words. */
+export function isHomeRemoved() {
+  const { cluster, homeId } = state;
+  if (cluster === null || homeId === null) return false;
+  const isRemoval = (reason) => reason.startsWith(`node ${homeId} was removed from the cluster`);
+  return cluster.members.every(({ id }) => id !== homeId) || cluster.health.reasons.some(isRemoval);
+}
 /** Whether the console cannot get current data, and a node that might have it does not accept this page. */
-export const isRejected = () =>
+export const isRejectedByOthers = () =>
   state.rejecting.length > 0 &&
   state.failure !== null &&
   (hasNoLeader() || now() - (state.currentAt ?? 0) > TIMEOUT_MS);
+/** Whether that rejection is all that the console can report, because no member tells it about the cluster. */
+export const isRejected = () => isRejectedByOthers() && (isUnreachable() || isHomeRemoved());
 export const isHealthKnown = () =>
   !isUnreachable() && !isRejected() && (hasNoLeader() || (state.isClusterCurrent && (isLive() || !state.isStreaming)));
 /** Whether this page has a URL for each member, and may connect to it. */

@@ -2,6 +2,7 @@
 
 use holdfast_tests::{Cluster, PATIENCE, eventually};
 use serde_json::json;
+use test_support::TcpProxy;
 
 use super::browser::{Browser, ENTER};
 use super::{END_HOLD, attempt, three_nodes};
@@ -12,6 +13,14 @@ const RECORD_HEADERS: &str = "(header => {
     const record = () => headers.push(header.textContent);
     new MutationObserver(record).observe(header, {subtree: true, childList: true, characterData: true});
 })(document.querySelector('header'))";
+
+/// The id of the node from which the console is live.
+async fn live_node(page: &Browser) -> u64 {
+    eventually(PATIENCE, "the console is live", async || {
+        page.text("#freshness").await.split_once("from node ")?.1.trim().parse().ok()
+    })
+    .await
+}
 
 /// Waits until each node has learned the client URLs of all members.
 pub(super) async fn members_know_each_other(cluster: &Cluster) {
@@ -58,10 +67,11 @@ async fn the_console_fails_over_and_marks_stale_data() {
     page.shows("#detail", &["History", "through another node"]).await;
 
     // A frozen node closes no connection.
+    let in_use = live_node(&page).await;
     others.iter().for_each(|id| cluster.node(*id).pause());
     page.shows("header", &["no node is responding", " old"]).await;
-    cluster.node(others[0]).kill();
-    cluster.node(others[1]).resume();
+    others.iter().filter(|id| **id != in_use).for_each(|id| cluster.node(*id).kill());
+    cluster.node(in_use).resume();
     page.shows("header", &["no leader at node", "old"]).await;
     page.shows("#problems", &["has no leader", "What to do: start node", "needs 2 voters"]).await;
     page.go("page=events&find=before").await;
@@ -96,6 +106,8 @@ async fn the_console_outlives_its_node_across_restarts_and_says_when_that_node_w
     cluster.node(2).alive(PATIENCE).await;
     page.visit(cluster.client(2).url()).await;
     page.shows("header", &["no leader at node 2"]).await;
+    page.shows("#attention", &[cluster.client(2).url(), "still catching up after startup"]).await;
+    page.shows_lock("any", &["still catching up after startup"]).await;
     cluster.node(2).kill();
     [1, 3].into_iter().for_each(|id| cluster.node(id).start());
     page.shows("header", &["2 of 3 reachable", "live"]).await;
@@ -106,5 +118,65 @@ async fn the_console_outlives_its_node_across_restarts_and_says_when_that_node_w
     page.shows("#problems", &["has been removed from the cluster", "open the console at", leader.url()])
         .await;
     assert!(!page.text("body").await.contains("no node is responding"));
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn the_console_blames_no_untried_node_and_gives_no_age_for_another_nodes_stale_data() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = three_nodes().start().await;
+    members_know_each_other(&cluster).await;
+    let home = cluster.others(cluster.leader().await)[0];
+    page.visit(cluster.client(home).url()).await;
+    page.shows("header", &["3 of 3 reachable", "live"]).await;
+
+    page.value(RECORD_HEADERS).await;
+    cluster.node(home).pause();
+    page.shows("header", &["2 of 3 reachable", "live"]).await;
+    let headers: Vec<String> = serde_json::from_value(page.value("headers").await).unwrap();
+    assert!(headers.iter().all(|text| !text.contains("no node is responding")), "{headers:#?}");
+
+    let in_use = live_node(&page).await;
+    let last = cluster.others(home).into_iter().find(|id| *id != in_use).unwrap();
+    [home, in_use].into_iter().for_each(|id| cluster.node(id).kill());
+    page.shows("header", &[&format!("no leader at node {last}"), "out of date"]).await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn a_console_behind_an_unlisted_load_balancer_still_reports_an_outage() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = three_nodes().start().await;
+    members_know_each_other(&cluster).await;
+    let balancer = TcpProxy::start(cluster.node(1).addresses().client).await;
+    page.visit(&format!("http://{}", balancer.addr())).await;
+    page.shows("header", &["3 of 3 reachable", "live"]).await;
+
+    [2, 3].into_iter().for_each(|id| cluster.node(id).kill());
+    page.shows("#problems", &["has no leader", "page_urls", "What to do: start node 2 and node 3"]).await;
+    page.shows("header", &["no leader at node 1", " old"]).await;
+
+    drop(balancer);
+    page.shows("#problems", &["do not accept this page", "page_urls", "removed", "open the console at"])
+        .await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn the_console_of_a_removed_node_that_is_still_running_reports_no_outage() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = three_nodes().start().await;
+    members_know_each_other(&cluster).await;
+    let leader = cluster.leader().await;
+    let home = cluster.others(leader)[0];
+    page.visit(cluster.client(home).url()).await;
+    page.shows("header", &["3 of 3 reachable", "live"]).await;
+
+    cluster.client(leader).delete(&format!("/v1/cluster/members/{home}"), &json!({})).await.unwrap().ok();
+    page.shows("#problems", &[&format!("node {home}, has been removed"), "open the console at"]).await;
+    assert!(!page.text("body").await.contains("no leader"));
     page.assert_no_errors().await;
 }

@@ -1,7 +1,7 @@
 // Buttons, tiles, meters, long lists and tables, which several views use.
 
-import { h } from '../dom.js';
-import { ROWS, ROWS_MAX, state } from '../state.js';
+import { foreign, h, quiet, t } from '../dom.js';
+import { isUnreachable, ROWS, ROWS_MAX, state } from '../state.js';
 import { number } from '../text.js';
 
 /** A button that calls `ACTIONS[action](value)`. */
@@ -12,6 +12,13 @@ export function button(label, action, value = '', attributes = {}) {
 export const choice = (label, action, value, chosen) =>
   button(label, action, value, { 'aria-pressed': value === chosen });
 export const copyButton = (what) => button(state.copied === what ? 'Copied' : `Copy ${what}`, 'copy', what);
+
+/** Stands in for data that has not arrived, with the node's explanation if it gave one. */
+export function placeholder() {
+  const { readError } = state;
+  if (!readError || isUnreachable()) return quiet('Loading…');
+  return quiet(t`No data yet. ${foreign(readError.node)} responded: ${foreign(readError.message)}`);
+}
 
 /** The first rows of a list, how many more there are, and a button that shows up to 100. */
 export const limited = (id, items, total, toRow) =>

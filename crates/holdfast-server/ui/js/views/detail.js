@@ -18,7 +18,7 @@ import {
   who,
   whyWords,
 } from '../words.js';
-import { button, copyButton, limited } from './controls.js';
+import { button, copyButton, limited, placeholder } from './controls.js';
 import { matchesTable } from './table.js';
 
 const DANGEROUS = { 'aria-haspopup': 'dialog', class: 'danger' };
@@ -92,7 +92,7 @@ function pastRow(hold) {
   );
 }
 
-function lockView({ lock, history, summary }, age) {
+function lockView({ lock, history, summary, matches }, age) {
   const refusals = summary && refusalWords(summary, age);
   const { holders, queue } = lock;
   const [holding, waiting] = lock.election
@@ -101,6 +101,9 @@ function lockView({ lock, history, summary }, age) {
   const overdueFirst = holders.toSorted((a, b) => isOverdue(b) - isOverdue(a));
   const stuck = summary?.stuck && h('b.bad', `No progress for ${span(summary.no_progress_ms)}. `);
   const endings = history?.endings ?? [];
+  const noHistory = matches
+    ? 'No holds are recorded under this exact name. Free locks are only found by their full name, including any prefix.'
+    : 'No earlier holds are recorded.';
   return [
     h('p.why', { 'data-key': 'why' }, stuck, whyWords(lock, age), refusals && t` ${refusals}.`),
     holders.length > 0 && h('h3', holding),
@@ -110,7 +113,7 @@ function lockView({ lock, history, summary }, age) {
     lock.redis_waiting > 0 && h('h3', 'Waiting at the Redis port'),
     limited('redis', lock.redis_waiters ?? [], lock.redis_waiting, (waiter) => redisWaiterRow(waiter, age)),
     h('h3', 'History'),
-    limited('history', endings, endings.length, pastRow) || quiet('No earlier holds are recorded.'),
+    limited('history', endings, endings.length, pastRow) || quiet(noHistory),
     history?.next && quiet(t`${h('code', 'holdfast history')} lists older holds.`),
   ];
 }
@@ -168,7 +171,7 @@ export function detailView() {
   return [
     h('div.title', title(name, detail?.lock && kindsOf(detail.lock)), copyButton('link')),
     outcomeView(),
-    !detail && quiet('Loading…'),
+    !detail && placeholder(),
     detail?.refusal && !outcome && h('p.banner.warn', foreign(detail.refusal)),
     hasMatches && [
       h(

@@ -68,7 +68,7 @@ export function freshnessView() {
     return [tag('good', '● live'), state.cluster && h('span.quiet.details', ` from node ${state.cluster.node_id}`)];
   if (state.permissions && !mayRead()) return [];
   if (state.currentAt === null) return tag('warn', state.failure ? 'out of date' : 'connecting');
-  return tag('warn', `${span(now() - state.currentAt)} old`);
+  return tag('warn', state.isAgeKnown ? `${span(now() - state.currentAt)} old` : 'out of date');
 }
 
 export function callerView() {

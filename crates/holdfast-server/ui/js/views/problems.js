@@ -2,7 +2,17 @@
 
 import { Refusal } from '../api.js';
 import { foreign, h, joined, t } from '../dom.js';
-import { canTryAllNodes, hasNoLeader, isHealthKnown, isRejected, isUnreachable, mayRead, state } from '../state.js';
+import {
+  canTryAllNodes,
+  hasNoLeader,
+  isHealthKnown,
+  isHomeRemoved,
+  isRejected,
+  isRejectedByOthers,
+  isUnreachable,
+  mayRead,
+  state,
+} from '../state.js';
 import { button } from './controls.js';
 
 const code = (text) => h('code', text);
@@ -39,7 +49,7 @@ function leaderlessLines({ node_id: id }) {
   return [
     line(
       `Node ${id}`,
-      'has no leader, and neither does any other node that this browser can reach. Showing the last known state.',
+      'has no leader, and neither does any other node that this page can query. Showing the last known state.',
     ),
     line(
       'Holders',
@@ -65,16 +75,18 @@ const consoleLinks = (nodes) =>
     ', ',
   );
 
-/** Nodes accept only the pages of current members. The console may have lost its connection before it saw the removal. */
+/** A browser does not reveal why a node rejects a page, and the console may not have seen a removal. */
+const rejectionCauses = () =>
+  t`That happens when this page's URL is not listed in ${code('page_urls')}, as behind a load balancer, or when its node has been removed from the cluster.`;
+
 function rejectedBanner() {
-  const { cluster, homeId, rejecting } = state;
-  const isRemoved = cluster && homeId !== null && cluster.members.every(({ id }) => id !== homeId);
-  const why = isRemoved
+  const { homeId, rejecting } = state;
+  const why = isHomeRemoved()
     ? `this page's node, node ${homeId}, has been removed from the cluster. Other nodes respond, but no longer accept this page.`
-    : "other nodes respond, but do not accept this page. That happens when this page's node has been removed from the cluster.";
+    : t`other nodes respond, but do not accept this page. ${rejectionCauses()}`;
   return banner(
     'warn',
-    [line('Console', `is out of date because ${why}`)],
+    [line('Console', t`is out of date because ${why}`)],
     next(t`open the console at ${consoleLinks(rejecting)}.`),
   );
 }
@@ -110,6 +122,11 @@ export function problemsView() {
   const lines = [
     ...(hasNoLeader() ? leaderlessLines(cluster) : []),
     failure instanceof Refusal && !hasNoLeader() && line('Request', foreign(failure.message)),
+    isRejectedByOthers() &&
+      line(
+        'Console',
+        t`cannot switch to ${consoleLinks(state.rejecting)}, where this page is rejected. ${rejectionCauses()}`,
+      ),
     permissions?.caller &&
       !mayRead() &&
       line(
