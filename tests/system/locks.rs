@@ -9,7 +9,7 @@ mod hold_options;
 mod inspect_and_force;
 mod leases;
 mod many;
-mod periods;
+pub(crate) mod periods;
 mod queue_order;
 mod rust_client;
 mod sessions;

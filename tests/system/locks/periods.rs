@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::storage::backups::{self, back_up, json_output, restore_node};
 
-const PERIOD_MS: u64 = 3_600_000;
+pub(crate) const PERIOD_MS: u64 = 3_600_000;
 
 fn job(lock: &str) -> Attempt {
     Attempt::at(lock).once_ms(PERIOD_MS)
@@ -22,7 +22,7 @@ async fn acquire(node: &Client, attempt: &Attempt, elapsed: &[&str]) -> Response
 }
 
 /// Runs the job in a call that began `elapsed_ms` ago.
-async fn run(node: &Client, lock: &str, elapsed_ms: u64, done: bool) {
+pub(crate) async fn run(node: &Client, lock: &str, elapsed_ms: u64, done: bool) {
     let attempt = job(lock);
     acquire(node, &attempt, &[&elapsed_ms.to_string()]).await.ok();
     let release = json!({"token": attempt.token, "done": done});

@@ -102,16 +102,22 @@ export function connectionWords({ redis_takers: takers, redis_connections: open 
   );
 }
 
-/** One crashed process does not show that its host is dead. */
+/** One crashed process does not show that its host is dead, and a past renewal does not show that it is alive. */
 function livingWords({ holds, holds_total: total, renewed_total: renewed, overdue_total: overdue }) {
   const advice =
     'This may affect a running process. To end only the holds of a dead process, open the page of its exact owner.';
   if (renewed === 0) {
     return total > overdue && `${count(total - overdue, 'hold is', 'holds are')} not known to be overdue. ${advice}`;
   }
-  const named = holds.filter((hold) => hold.renewal === 'renewed').slice(0, RENEWED_NAMED_MAX);
-  const names = named.map((hold, at) => t`${at === 0 ? ':' : ','} ${foreign(hold.name)} by ${foreign(hold.owner)}`);
-  const fact = h('b.bad', `${count(renewed, 'hold is', 'holds are')} still being renewed`);
+  const named = holds
+    .filter((hold) => hold.renewal === 'renewed')
+    .sort((a, b) => a.renewed_ms_ago - b.renewed_ms_ago)
+    .slice(0, RENEWED_NAMED_MAX);
+  const names = named.map(
+    (hold, at) =>
+      t`${at === 0 ? ':' : ','} ${foreign(hold.name)} by ${foreign(hold.owner)} (last renewed ${span(hold.renewed_ms_ago)} ago)`,
+  );
+  const fact = h('b.bad', `${count(renewed, 'hold was renewed and is', 'holds were renewed and are')} not overdue`);
   return t`${fact}${names}${named.length > 0 && renewed > named.length && ' and others'}. ${advice}`;
 }
 

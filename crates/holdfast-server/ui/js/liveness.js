@@ -24,7 +24,10 @@ export function isOverdue(holder) {
   return !holder.releasing && !isCutShort(holder) && holder.expires_in_ms < holder.ttl_ms / 2;
 }
 
-export const isPastPeriod = (holder) => holder.period_ms > 0 && holder.held_ms > holder.period_ms;
+const isPastPeriod = (holder) => holder.period_ms > 0 && holder.held_ms > holder.period_ms;
+
+/** The ShedLock provider sends a period of 1 ms for a job that has none, which says nothing about how long it should run. */
+export const mayBeHung = (holder) => holder.period_ms > 1 && isPastPeriod(holder);
 
 /** Whether a `once` waiter is behind a healthy `once` run. The node leaves such waiters out when it finds stuck locks. */
 export function isOnStandby({ holders }, waiter) {

@@ -2,7 +2,7 @@
 
 import { foreign, h, joined, present, t, tag } from './dom.js';
 import { lockLink, ownerLink, sessionLink } from './links.js';
-import { isOnStandby, isPastPeriod, isTake } from './liveness.js';
+import { isOnStandby, isTake, mayBeHung } from './liveness.js';
 import { count, exactSpan, number, span } from './text.js';
 
 const CAUSES = new Map(
@@ -76,7 +76,7 @@ export function refusalWords(lock, age) {
 const isIpv6 = (text) => /^[\da-f:.]+$/i.test(text) && URL.canParse(`http:[${text}]`);
 
 /** The `HOST` of a label `HOST:PID`, as the node finds it. The colons of an IPv6 address separate nothing. */
-function hostOf(owner) {
+export function hostOf(owner) {
   const parts = owner.split(':');
   const starts = parts.map((_, at) => parts.slice(0, at + 1).join(':'));
   const withAddress = starts.findLast((start) => isIpv6(start.slice(parts[0].lastIndexOf('@') + 1)));
@@ -130,6 +130,14 @@ function holdingWords(lock, age) {
   return t`The lock is held by ${foreign(first.owner)} (fence ${first.fence})`;
 }
 
+/** A completed run can outlast its period, because it still rejects the requests whose period counts from the grant. */
+function doneWords({ owner, fence, done_ms_ago: agoMs, next_in_ms: nextMs }, age) {
+  const ago = span(agoMs + age);
+  return nextMs > age
+    ? t`This period's run was completed by ${foreign(owner)} ${ago} ago. The next run may start in ${span(nextMs - age)}.`
+    : t`The job was last done by ${foreign(owner)} (fence ${fence}), ${ago} ago; the next run is due, except for a strict request or one without the header Holdfast-Elapsed-Ms.`;
+}
+
 /** Explains who holds the lock and what its waiters are waiting for. */
 export function whyWords(lock, age) {
   const {
@@ -154,11 +162,10 @@ export function whyWords(lock, age) {
       next?.together_count && t`The next waiter also needs ${otherLocks(next)}.`,
       lock.queue.some((waiter) => isOnStandby(lock, waiter)) &&
         'A waiter on standby runs the job only if this run fails.',
-      lock.holders.some(isPastPeriod) && 'The job has run for longer than its period, so it may be hung.',
+      lock.holders.some(mayBeHung) && 'The job has run for longer than its period, so it may be hung.',
       lock.delay_ms &&
         `The holder that lost the lock asked for a delay, so it will not be granted for another ${span(lock.delay_ms - age)}.`,
-      done && t`This period's run was completed by ${foreign(done.owner)} ${span(done.done_ms_ago + age)} ago.`,
-      done && `The next run may start in ${span(done.next_in_ms - age)}.`,
+      done && doneWords(done, age),
     ],
     ' ',
   );

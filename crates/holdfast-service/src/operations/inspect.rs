@@ -15,6 +15,8 @@ use crate::operation::{Operation, Scope};
 use crate::service::Service;
 
 const NO_TTL: &str = "no TTL";
+/// The `ShedLock` provider sends this period for a job that has none, so it says nothing about how long the job should run.
+const NOMINAL_PERIOD_MS: u64 = 1;
 
 impl Service {
     /// Shows the holders and the queue of a lock.
@@ -104,7 +106,10 @@ impl Service {
         self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
-            let stats = table.scan(now).contention_stats_of(lock);
+            let stats = table.scan(now).contention_stats_of(lock).map(|stats| ContentionStats {
+                is_past_period: stats.is_past_period && has_real_period(table, lock),
+                ..stats
+            });
             (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned, stats)
         };
         let (view, plain_key, done, is_owned, stats) = self.replica.read(consistency, read).await?;
@@ -253,6 +258,10 @@ fn overdue_sentence(stats: &ContentionStats) -> Option<String> {
         1 => Some(" A renewal is overdue: its holder may be dead or cut off.".into()),
         many => Some(format!(" {many} renewals are overdue: their holders may be dead or cut off.")),
     }
+}
+
+fn has_real_period(table: &LockTable, lock: &LockName) -> bool {
+    table.holder_options(lock).iter().any(|holder| holder.options.period_ms() > Some(NOMINAL_PERIOD_MS))
 }
 
 /// Explains whether the waiters behind a `once` run are a cause for concern.

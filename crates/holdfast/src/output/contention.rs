@@ -29,6 +29,10 @@ pub(crate) fn holder(lock: &LockSummary) -> String {
     let Some(hold) = &lock.hold else {
         return lock.delay_ms.map_or_else(|| "-".into(), |ms| format!("delayed for {}", text(ms)));
     };
+    // The summary names only the oldest holder, which need not be the overdue one.
+    if lock.silent && lock.holders > 1 {
+        return format!("{} holders, at least 1 overdue", lock.holders);
+    }
     let owner = with_caller(&hold.owner, hold.caller.as_deref());
     let others = if lock.holders > 1 { format!(" and {} more", lock.holders - 1) } else { String::new() };
     format!("{owner}{others}{}", if lock.silent { ", overdue" } else { "" })

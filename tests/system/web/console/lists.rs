@@ -45,6 +45,11 @@ async fn a_search_opens_an_exact_name_and_otherwise_shows_its_matches() {
         page.shows("#detail", &[&format!("No {kind} with exactly this name"), "jobs/nightly-report"]).await;
     }
 
+    type_search(&page, "page=locks", "backup").await;
+    page.shows("#hints", &["Free locks are only found by their full name"]).await;
+    page.activate("#hints a").await;
+    page.shows("#detail", &["under this exact name", "only found by their full name"]).await;
+
     type_search(&page, "page=events", " nightly ").await;
     page.shows("#hints", &["match nightly."]).await;
     page.shows("#events", &["acquired jobs/nightly-report"]).await;

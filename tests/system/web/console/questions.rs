@@ -5,6 +5,8 @@ use serde_json::json;
 
 use super::browser::{Browser, ENTER, ESCAPE, TAB};
 use super::{END_HOLD, END_WAIT, LONG_MS, attempt, hold, post, queue, stand_by};
+use crate::locks::periods;
+use crate::observability::overview::typed;
 
 #[tokio::test]
 async fn the_console_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
@@ -169,8 +171,8 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     post(&client, "/v1/locks/weekly/release", json!({"token": failed.token})).await;
     page.shows_lock("weekly", &["a released", "run incomplete"]).await;
 
-    hold(&client, &attempt("overrun", "a").once_ms(1)).await;
-    page.shows_lock("overrun", &["longer than its period"]).await;
+    assert_a_late_run_does_not_count_for_the_next_period(&page, &client).await;
+    assert_only_a_job_with_a_real_period_may_be_hung(&page, &client).await;
 
     let printer = attempt("printer", "a").delay_ms(300_000);
     hold(&client, &printer).await;
@@ -194,13 +196,50 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.go("page=sessions").await;
     page.shows("#sessions", &["keeper", "opened or renewed", "1"]).await;
 
-    hold(&client, &attempt("crashed", "dead:1").ttl_ms(30_000).max_hold_ms(LONG_MS)).await;
-    hold(&client, &attempt("before", "dead:2").ttl_ms(100)).await;
+    assert_a_dead_host_is_not_confused_with_others(&page, &client).await;
+    page.assert_no_errors().await;
+}
+
+async fn assert_a_late_run_does_not_count_for_the_next_period(page: &Browser, client: &Client) {
+    periods::run(client, "late", periods::PERIOD_MS, true).await;
+    page.shows_lock("late", &["The job was last done by", "the next run is due, except"]).await;
+    assert!(!page.text("#detail").await.contains("This period"));
+}
+
+/// The `ShedLock` provider sends a period of 1 ms.
+async fn assert_only_a_job_with_a_real_period_may_be_hung(page: &Browser, client: &Client) {
+    hold(client, &attempt("shedlock", "a").once_ms(1)).await;
+    hold(client, &attempt("overrun", "a").once_ms(2)).await;
+    page.shows_lock("overrun", &["longer than its period"]).await;
+    assert!(typed(client.url(), "why overrun").await.text.contains("may be hung"));
+    page.shows_lock("shedlock", &["held by a"]).await;
+    for text in [page.text(".why").await, typed(client.url(), "why shedlock").await.text] {
+        assert!(text.contains("held by a") && !text.contains("hung"), "{text}");
+    }
+}
+
+async fn assert_a_dead_host_is_not_confused_with_others(page: &Browser, client: &Client) {
+    for (lock, owner) in [("before", "dead:2"), ("earlier", "dead"), ("foreign", "dead-2:1")] {
+        hold(client, &attempt(lock, owner).ttl_ms(100)).await;
+    }
+    hold(client, &attempt("readers", "healthy:1").shared()).await;
+    assert_eq!(client.acquire(&attempt("readers", "writer:1")).await.unwrap().code(), "held");
+    for (lock, owner) in [("crashed", "dead:1"), ("readers", "dead:1"), ("similar", "dead-2:1")] {
+        hold(client, &attempt(lock, owner).shared().ttl_ms(30_000).max_hold_ms(LONG_MS)).await;
+    }
+    page.go("page=overview").await;
+    page.shows("#losses", &["Last to lose", "dead\tbefore and others\t2 locks", "dead-2"]).await;
+    page.activate("#losses td button").await;
+    page.shows("#losses", &["dead\tbefore, earlier Show fewer"]).await;
+
     page.shows_lock("crashed", &["overdue, not renewed for", "of 30s: the lease expires in"]).await;
     page.go("owner=dead").await;
     page.shows("#detail", &["crashed", "overdue"]).await;
     page.go("page=overview").await;
-    page.shows("#attention", &["dead\tcrashed\t1 hold"]).await;
-    page.shows("#losses", &["Last to lose", "dead\tbefore\t1 lock"]).await;
-    page.assert_no_errors().await;
+    page.shows("#attention", &["Expiring in", "dead\tcrashed and others\t2 holds", "dead-2"]).await;
+    page.activate("#attention [href*=overdue]").await;
+    page.shows("#board", &["are held by dead", "crashed", "readers\t2 holders at least 1 overdue"]).await;
+    assert_eq!(page.count("#list tbody tr").await, 2);
+    let listed = typed(client.url(), "list --contended").await.ok();
+    assert!(listed.contains("2 holders, at least 1 overdue"), "{listed}");
 }

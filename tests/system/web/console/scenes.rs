@@ -226,11 +226,15 @@ async fn the_dry_run_and_the_dialog_warn_about_a_live_process_on_the_same_host()
     page.activate("[data-action=endOwner]").await;
     page.shows("dialog", &["2 holds are not known to be overdue"]).await;
     client.renew(&living).await.unwrap().ok();
-    page.shows("dialog", &["1 hold is still being renewed: reports by web-1:11."]).await;
+    page.shows(
+        "dialog",
+        &["1 hold was renewed and is not overdue: reports by web-1:11 (last renewed", "s ago)."],
+    )
+    .await;
     page.assert_no_errors().await;
 
     let preview = typed(client.url(), "force-release-all web-1 --reason dead --dry-run").await.ok();
     let row = |name| preview.lines().find(|line| line.starts_with(name)).unwrap();
     assert!(row("payouts").ends_with("not due yet") && row("reports").contains(" renewed "), "{preview}");
-    assert!(preview.contains("1 hold is still being renewed"), "{preview}");
+    assert!(preview.contains("1 hold was renewed and is not overdue"), "{preview}");
 }

@@ -4,14 +4,19 @@ import { foreign, h, joined, quiet, t } from '../dom.js';
 import { address, lockLink, ownerLink } from '../links.js';
 import { countedMs, HOUR_MS, isLive, isNarrowed, shownSearch, state } from '../state.js';
 import { count, number, span, sum } from '../text.js';
+import { hostOf } from '../words.js';
 import { button, shortened, table, tile } from './controls.js';
 import { lockColumns, matchesTable } from './table.js';
 
 export function hintsView() {
-  const { prefix, permissions } = state;
+  const { page, prefix, holder, permissions } = state;
   const find = shownSearch();
   const narrowing = joined(
-    [prefix && t`start with ${h('b', foreign(prefix))}`, find && t`match ${h('b', foreign(find))}`],
+    [
+      prefix && t`start with ${h('b', foreign(prefix))}`,
+      find && t`match ${h('b', foreign(find))}`,
+      holder && t`are held by ${h('b', foreign(holder))}`,
+    ],
     ' and ',
   );
   return [
@@ -20,6 +25,7 @@ export function hintsView() {
     isNarrowed() && h('p', t`Showing only locks that ${narrowing}. `, button('Show all locks', 'showAll')),
     find &&
       quiet(
+        page !== 'events' && 'Free locks are only found by their full name. ',
         t`Look up this exact name: the lock ${lockLink(find)}, even if it is free, or the owner ${ownerLink(find)}.`,
       ),
   ];
@@ -59,16 +65,34 @@ function calmLine({ totals, restricted, stale }) {
   return h(isLive() ? 'p.good' : 'p.quiet', '✓ No lock is stuck, and no renewal is overdue.');
 }
 
-/** One row for each host whose count in `field` is above 0. `isCut` means that the node has left out some of them. */
-function hostsTable(hosts, field, columns, isCut) {
+const otherOverdueLocks = ({ host }) =>
+  t` and ${h('a', { href: address({ page: 'locks', holder: host, filter: 'overdue' }) }, 'others')}`;
+
+/** The API cannot select locks by the host that lost them, and a search for `worker-1` also finds `worker-10`. */
+function otherLostLocks({ host, lost }, first, losses) {
+  const names = losses.filter(({ name, owner }) => name !== first && hostOf(owner) === host).map(({ name }) => name);
+  const id = `lost by ${host}`;
+  const isExpanded = state.expanded.has(id);
+  const toggle = (label) => button(label, 'expand', id, { 'aria-expanded': isExpanded, class: 'link' });
+  const rest = lost - 1 - names.length;
+  const more = rest > 0 && ` and ${number(rest)} more`;
+  if (names.length === 0) return more;
+  return isExpanded
+    ? [names.map((name) => [', ', lockLink(name)]), more, ' ', toggle('Show fewer')]
+    : [' and ', toggle('others')];
+}
+
+/**
+ * One row for each host whose count in `field` is above 0. `others` renders a host's locks after its first one. `isCut`
+ * means that the node has left out some hosts.
+ */
+function hostsTable(hosts, field, others, columns, isCut) {
   const rows = hosts.filter((host) => host[field] > 0);
-  const all = (host) =>
-    address({ page: 'locks', find: host.host, ...(field === 'lost' ? { order: field } : { filter: field }) });
-  const locks = (host) => [
+  const locks = (host) => {
     // A node of 0.12.0, which the console can reach during an upgrade, sends only `first_lock`.
-    lockLink(host[`first_${field}_lock`] ?? host.first_lock),
-    host[field] > 1 && t` and ${h('a', { href: all(host) }, 'others')}`,
-  ];
+    const name = host[`first_${field}_lock`] ?? host.first_lock;
+    return [lockLink(name), host[field] > 1 && others(host, name)];
+  };
   const first = [
     { title: 'Host', kind: 'first', cell: ({ host }) => h('span.name', ownerLink(host)) },
     { title: 'Locks', cell: locks },
@@ -89,9 +113,10 @@ export function attentionView(overview, age) {
   const hosts = hostsTable(
     overview.hosts,
     'overdue',
+    otherOverdueLocks,
     [
       { title: 'Overdue', kind: 'span', cell: (host) => h('b.bad', count(host.overdue, 'hold')) },
-      { title: 'All free in', kind: 'span', cell: (host) => span(host.expires_in_ms - age) },
+      { title: 'Expiring in', kind: 'span', cell: (host) => span(host.expires_in_ms - age) },
     ],
     overview.totals.overdue > sum(overview.hosts.map((host) => host.overdue)),
   );
@@ -115,7 +140,7 @@ export function matchesView(overview, age) {
 
 /** The node remembers only the last host that lost each lock, so a host's row counts locks and not losses. */
 export function lossesView(
-  { totals, hosts, hosts_total: total, losses_total: lockTotal, complete, covers_ms: coversMs },
+  { totals, hosts, hosts_total: total, losses, losses_total: lockTotal, complete, covers_ms: coversMs },
   age,
 ) {
   const locks = { title: 'Last to lose', kind: 'span', cell: (host) => count(host.lost, 'lock') };
@@ -126,7 +151,13 @@ export function lossesView(
         ? 'None.'
         : `${count(totals.lost, 'hold')} expired. Each lock is counted once, for the host that lost it last.`,
     ),
-    hostsTable(hosts, 'lost', [locks, last], total > hosts.length && lockTotal > sum(hosts.map((host) => host.lost))),
+    hostsTable(
+      hosts,
+      'lost',
+      (host, first) => otherLostLocks(host, first, losses),
+      [locks, last],
+      total > hosts.length && lockTotal > sum(hosts.map((host) => host.lost)),
+    ),
     total > hosts.length &&
       h('p.more', `${count(total - hosts.length, 'more host has', 'more hosts have')} overdue or lost holds.`),
     !complete && h('p.more.warn', `This list may be missing losses from more than ${span(coversMs)} ago.`),

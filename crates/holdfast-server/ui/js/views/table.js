@@ -10,6 +10,8 @@ import { button, choice, countColumn, meter, pageButtons, table } from './contro
 function holderCell({ hold, holders, silent, delay_ms: delayMs, blocked_by_key: isBlocked }, age) {
   if (isBlocked) return 'blocked by a Redis key';
   if (!hold) return h('span.quiet', delayMs ? `delayed for ${span(delayMs - age)}` : 'free');
+  // The summary names only the oldest holder, which need not be the overdue one.
+  if (silent && holders > 1) return [`${number(holders)} holders `, tag('bad', 'at least 1 overdue')];
   return [
     ownerLink(hold.owner),
     holders > 1 && ` and ${number(holders - 1)} more`,

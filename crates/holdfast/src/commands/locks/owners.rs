@@ -23,7 +23,7 @@ pub(crate) struct ForceReleaseAllArgs {
     /// The owner label; HOST also matches the owners HOST:PID
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     owner: String,
-    /// List the affected holds and waits without changing them, and show which holds are still being renewed
+    /// List the affected holds and waits without changing them, and show when each hold was last renewed
     #[arg(long, env = "HOLDFAST_DRY_RUN", value_parser = FalseyValueParser::new())]
     dry_run: bool,
     /// Only holds up to this fence, as --dry-run shows it; default: the holds that exist now. All of the owner's waits are
@@ -146,7 +146,8 @@ fn living_warning(found: &OwnerHolds) -> Option<String> {
     let fact = match (found.renewed_total, found.holds_total.saturating_sub(found.overdue_total)) {
         (0, 0) => return None,
         (0, others) => format!("{} not known to be overdue", holds(others)),
-        (renewed, _) => format!("{} still being renewed", holds(renewed)),
+        (1, _) => "1 hold was renewed and is not overdue".into(),
+        (renewed, _) => format!("{renewed} holds were renewed and are not overdue"),
     };
     Some(format!(
         "\n{fact}, so a running process may be affected. To target only one process, pass its full OWNER"
