@@ -70,8 +70,8 @@ pub struct LockTotals {
     pub never_expiring: u64,
     /// Waiters, in the queues and at the Redis ports.
     pub waiting: u64,
-    /// The waiters on standby: candidates of an election, `once` waiters behind a `once` holder that is within its period, and
-    /// `once` waiters whose wait only covers the holder's lease. No waiter is on standby while a holder is overdue.
+    /// The waiters on standby: candidates of an election, and `once` waiters behind a `once` holder that is within its period.
+    /// No waiter is on standby while a holder is overdue.
     pub standby: u64,
     /// Attempts in the last hour that found the lock busy and either did not wait or gave up.
     pub refused: u64,

@@ -46,7 +46,7 @@ pub struct ContentionStats {
     /// The longest current wait, in milliseconds.
     pub longest_wait_ms: u64,
     /// The waiters that are only there in case a holder fails, while no holder is overdue: the candidates of an election,
-    /// `once` waiters whose wait only covers the holder's lease, and [`Self::once_standby`].
+    /// and [`Self::once_standby`].
     pub standby: u64,
     /// The `once` waiters that are on standby, because every holder is a `once` run that is neither overdue nor past
     /// its period.
@@ -146,7 +146,7 @@ impl LockScan {
             // Refusals do not record whether they were campaigns, so all those of a healthy election are taken as such.
             if healthy.is_none() || !entry.lock.is_some_and(is_election) {
                 stats.is_contended = stats.refused_during_hold > 0 || now.since(*last_at) < RECENT_REFUSAL_MS;
-                refusing_ms = self.refusing_ms(entry, &stats, healthy.map_or(0, |holders| holders.skip_ms()));
+                refusing_ms = self.refusing_ms(entry, &stats);
             }
         }
         stats.is_contended |= stats.blocked() > 0;

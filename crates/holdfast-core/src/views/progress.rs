@@ -81,16 +81,15 @@ impl LockScan {
         release.map_or(wanted_ms, |event| wanted_ms.min(self.now.since(event.at)))
     }
 
-    /// The time between the first and last refusal during the current hold, minus the `skip_ms` that a single call
-    /// can take. It is near 0 if clients only raced once.
-    pub(super) fn refusing_ms(&self, entry: &Entry<'_>, stats: &ContentionStats, skip_ms: u64) -> u64 {
+    /// The time between the first and last refusal during the current hold. It is near 0 if clients only raced once.
+    pub(super) fn refusing_ms(&self, entry: &Entry<'_>, stats: &ContentionStats) -> u64 {
         let Some(refusals) = entry.recent.refusals.filter(|_| stats.refused_during_hold > 0) else {
             return 0;
         };
         let has_permits = entry.lock.is_some_and(|lock| lock.extras.limit.is_some() && !lock.is_full());
         let is_released =
             entry.lock.and_then(|lock| lock.holders.first()).is_some_and(|hold| hold.is_releasing());
-        let span_ms = refusals.last_at.since(refusals.note.streak.1).saturating_sub(skip_ms);
+        let span_ms = refusals.last_at.since(refusals.note.streak.1);
         let have_given_up = self.now.since(refusals.last_at) > RECENT_REFUSAL_MS.max(2 * span_ms);
         if has_permits || is_released || have_given_up { 0 } else { span_ms }
     }

@@ -178,38 +178,24 @@ fn campaigns_that_give_up_do_not_make_a_healthy_election_stuck() {
 }
 
 #[test]
-fn a_wait_for_a_crashed_holder_and_its_timeout_do_not_make_a_renewing_holder_stuck() {
-    let holder = |ttl_ms| acquire(ALICE, "job").ttl_ms(ttl_ms);
-    // The last two holders are a run that outlasts its period, and a manual run without `once`.
-    for (holder, wait_ms, last_call_at) in [
-        (holder(58_000).once_ms(DAY_MS), 60_000, 2_000),
-        (holder(30_000).once_ms(DAY_MS), 32_000, 50_000),
-        (holder(30_000).once_ms(5_000), 32_000, 2_000),
-        (holder(30_000), 32_000, 2_000),
-    ] {
+fn a_short_wait_behind_a_slow_or_manual_run_is_not_on_standby() {
+    let holder = || acquire(ALICE, "job").ttl_ms(30_000);
+    for holder in [holder().once_ms(5_000), holder()] {
         let mut scenario = Scenario::at_version_3();
         scenario.grants(0, holder);
-        for at in (0..100_000).step_by(2_000) {
-            scenario.renews(at, renew(ALICE, "job"));
-            for (who, _) in [(BOB, 0), (CAROL, last_call_at)].into_iter().filter(|call| call.1 == at) {
-                scenario.refuses(at, acquire(who, "job").once_ms(DAY_MS));
-                scenario.queues(at, acquire(who, "job").once_ms(DAY_MS).wait_ms(wait_ms));
-            }
-            let [stuck, _, _, longest_wait_ms] = alarms(&scenario, at);
-            assert_eq!((stuck, longest_wait_ms), (0, 0), "at {at}, with a wait of {wait_ms}");
-        }
-        assert_eq!(lock_report(&scenario, "").totals.refused, 4);
+        scenario.queues(0, acquire(BOB, "job").once_ms(DAY_MS).wait_ms(32_000));
+        assert_eq!(alarms(&scenario, 10_000), [1, 0, 10_000, 10_000]);
     }
 }
 
 #[test]
-fn a_run_that_keeps_refusing_calls_is_stuck_one_crash_wait_later() {
+fn a_run_that_keeps_refusing_calls_is_stuck_after_a_minute() {
     let mut scenario = Scenario::at_version_3();
     scenario.grants(0, acquire(ALICE, "job").once_ms(45_000).ttl_ms(30_000));
-    for at in (0..=100_000).step_by(10_000) {
+    for at in (0..=MINUTE_MS).step_by(10_000) {
         scenario.renews(at, renew(ALICE, "job"));
         scenario.refuses(at, acquire(BOB, "job").once_ms(45_000));
-        assert_eq!(alarms(&scenario, at)[0], u64::from(at == 100_000), "{at}");
+        assert_eq!(alarms(&scenario, at)[0], u64::from(at == MINUTE_MS), "{at}");
     }
 }
 
