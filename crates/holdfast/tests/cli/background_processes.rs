@@ -121,6 +121,23 @@ async fn a_sleep_with_work_after_it_is_awaited() {
     join_all(["exec > @log", "exec > >(tee @log)"].map(case)).await;
 }
 
+#[tokio::test]
+async fn a_tail_passes_on_the_last_output_of_long_background_work() {
+    let case = async |setup: &str| {
+        let jobs = Jobs::new().await;
+        // Without inotify, `tail` looks at the file only once a second.
+        let tail = "touch @result; tail -f ---disable-inotify @result &";
+        let script =
+            format!("{setup}; {tail} (sleep 300 & echo $! > @helper; wait; echo uploaded > @result) &");
+        let child = once_in_bash(&jobs, &[], &script);
+        until("the notice", || jobs.stderr().contains("the lock stays held").then_some(())).await;
+        signal(jobs.notes.pid("helper").await, libc::SIGTERM);
+        assert_eq!((status(child).await, jobs.releases()), (0, vec![true]), "{setup}");
+        assert_eq!(jobs.notes.read("log").as_deref(), Some("uploaded\n"), "{setup}");
+    };
+    join_all(["exec > @log", "exec > >(tee @log)"].map(case)).await;
+}
+
 /// The `tee` cannot open its file, which is a named pipe, until the test reads from it.
 #[tokio::test]
 async fn a_slow_tee_is_awaited_with_or_without_a_helper() {

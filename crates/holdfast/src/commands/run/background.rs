@@ -14,6 +14,8 @@ use crate::output::exit::note;
 
 /// How long after the command's exit its helpers are stopped, and a longer wait is reported.
 const SHORT_WAIT: Duration = Duration::from_secs(10);
+/// How long helpers outlive the scan that last saw other work, so that a `tail -f` can pass on that work's last output.
+const HELPER_GRACE: Duration = Duration::from_secs(3);
 /// The most time that a `tee` gets between the early stop of its helpers and the SIGTERM at the end of the lease.
 const TEE_LEAD_MAX: Duration = Duration::from_secs(2);
 
@@ -29,6 +31,7 @@ pub(super) enum Awaited {
 /// The wait for a job's background processes, any of which may still be working.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct BackgroundWait {
+    /// When the helpers are stopped, if no other work remains.
     short_end: Moment,
     limit: Option<Moment>,
     kill_after: Duration,
@@ -107,6 +110,9 @@ impl BackgroundWait {
                 Some(until) => Drain { until, limit: DrainLimit::BackgroundWait },
                 None => Drain { until: self.short_end, limit: DrainLimit::Helpers },
             });
+        }
+        if running.iter().any(|process| !is_helper(process) && !is_tee(process)) {
+            self.short_end = self.short_end.max(now.after(HELPER_GRACE));
         }
         if let Some(until) = self.limit.filter(|limit| now >= *limit) {
             let outside: Vec<_> = running.iter().filter(|process| process.group != group).copied().collect();
