@@ -208,8 +208,8 @@ impl LockRequest {
     }
 
     /// Allows one completed run in each interval of a schedule, up to 366 days. After [`Guard::release_done`], acquires end
-    /// with [`AcquireError::AlreadyDone`] for the [`schedule_period`](crate::schedule_period), counted from the period's
-    /// first call.
+    /// with [`AcquireError::AlreadyDone`] for the [`schedule_period`](crate::schedule_period), counted from the first
+    /// call that gets the lock.
     ///
     /// Unless you set a [wait](Self::wait), even of zero, or a minimum hold, the call watches a busy lock in case its holder has
     /// crashed. It returns [`AcquireError::Busy`] when the holder renews, and tries once more when the hold has ended. The
