@@ -15,8 +15,13 @@ fn every_released_artifact_has_the_version_of_the_binary() {
         ("clients/typescript/package-lock.json", format!("\n  \"version\": \"{version}\"")),
         ("deploy/helm/holdfast/Chart.yaml", format!("\nversion: {version}\nappVersion: \"{version}\"")),
         ("clients/java/pom.xml", format!("<version>{version}</version>")),
+        ("clients/java/client/pom.xml", format!("<version>{version}</version>")),
         ("clients/java/example/pom.xml", format!("<version>{version}</version>")),
+        ("clients/java/spring-boot-starter/pom.xml", format!("<version>{version}</version>")),
+        ("clients/java/tests/pom.xml", format!("<version>{version}</version>")),
         ("docs/clients/java.md", format!("<version>{version}</version>")),
+        ("docs/clients/typescript.md", format!("holdfast-client-{version}.tgz")),
+        ("docs/operate/install.md", format!("holdfast_{version}_amd64.deb")),
         ("CHANGELOG.md", format!("\n## {version}\n")),
         ("README.md", format!("version {version}")),
     ];

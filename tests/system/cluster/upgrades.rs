@@ -20,7 +20,7 @@ use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
 use crate::security::tls::{Certs, https, shows};
 
-const LATEST_RELEASE: &str = "holdfast-58eef37";
+const LATEST_RELEASE: &str = "holdfast-4027cf2";
 /// The newest cluster version that it supports.
 const LATEST_RELEASE_VERSION: u64 = 9;
 
@@ -180,11 +180,21 @@ async fn a_rolling_upgrade_from_version_8_fails_no_call_under_load() {
     rolling_upgrade("holdfast-b8cc6ed", 8).await;
 }
 
-/// Both binaries support the same cluster version, so the downgrade needs no cap.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn a_rolling_upgrade_from_version_9_of_release_0_13_and_back_fails_no_call_under_load() {
+    rolling_upgrade_and_back("holdfast-58eef37").await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_rolling_upgrade_from_the_latest_release_and_back_fails_no_call_under_load() {
-    let (released, cluster) = (released_program(LATEST_RELEASE), Setup::nodes(3).make());
+    rolling_upgrade_and_back(LATEST_RELEASE).await;
+}
+
+/// Both binaries support the same cluster version, so the downgrade needs no cap.
+async fn rolling_upgrade_and_back(release: &str) {
+    let (released, cluster) = (released_program(release), Setup::nodes(3).make());
     cluster.nodes().iter().for_each(|node| node.start_with(&released));
     cluster.ready().await;
     let load = Load::start(&cluster).await;
