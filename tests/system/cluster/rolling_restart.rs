@@ -16,7 +16,7 @@ const ALL_MODES: &[&[&str]] = &[&["--command", "record_restart"], &["--compose"]
 fn status(node: u64, versions: &[&str], matches: Option<&str>) -> String {
     let members = (1..).zip(versions).map(|(id, version)| {
         format!(
-            r#"{{"id":{id},"voter":true,"client_url":"n{id}","version":"{version}","speaks":{{"newest":6}},"lag":0}}"#
+            r#"{{"id":{id},"peer_addr":"n{id}:7201","voter":true,"client_url":"n{id}","version":"{version}","speaks":{{"newest":6}},"lag":0}}"#
         )
     });
     let members = Vec::from_iter(members).join(",");
@@ -115,12 +115,41 @@ fn a_member_without_a_compose_service_of_its_name_is_restarted_and_queried_at_it
     let directory = TempDir::new().unwrap();
     let path = |name| directory.path().join(name);
     let leader = status(2, &["0.9.0"; 2], Some(r#""4":true"#))
-        .replace(r#""id":1,"#, r#""id":4,"peer_addr":"n1:7201","#)
-        .replace(r#""id":2,"#, r#""id":2,"peer_addr":"10.0.0.2:7201","#);
+        .replace(r#""id":1,"#, r#""id":4,"#)
+        .replace("n2:7201", "10.0.0.2:7201");
     fs::write(path("leader"), leader).unwrap();
     fs::write(path("responses"), status(4, &["0.9.0"; 2], Some(r#""2":true"#))).unwrap();
     let output = run_script(&["--compose"], directory.path());
     assert!(output.status.success(), "{output:?}");
-    assert_eq!(fs::read_to_string(path("restarts")).unwrap(), "n1\nn2\n");
+    assert_eq!(fs::read_to_string(path("restarts")).unwrap(), "docker compose n1\ndocker compose n2\n");
     assert!(String::from_utf8_lossy(&output.stdout).contains("node 4 matches"), "{output:?}");
+}
+
+/// Runs `--compose` on a cluster with this status, and returns the tool and the service of each restart.
+fn compose_restarts(directory: &Path, leader: &str) -> String {
+    fs::write(directory.join("leader"), leader).unwrap();
+    let output = run_script(&["--compose", "--skip-comparison"], directory);
+    assert!(output.status.success(), "{output:?}");
+    fs::read_to_string(directory.join("restarts")).unwrap()
+}
+
+#[test]
+fn a_member_is_restarted_at_its_peer_host_even_if_another_service_is_named_after_its_id() {
+    let directory = TempDir::new().unwrap();
+    // Node 2 has replaced node 1 in the service n1, and the service n2 was added later for node 3.
+    let leader = status(2, &["0.9.0"; 2], None)
+        .replace(r#""id":2,"#, r#""id":3,"#)
+        .replace(r#""id":1,"#, r#""id":2,"#);
+    assert_eq!(compose_restarts(directory.path(), &leader), "docker compose n2\ndocker compose n1\n");
+}
+
+#[test]
+fn it_uses_docker_compose_with_a_hyphen_only_if_the_plugin_is_missing() {
+    let leader = status(2, &["0.9.0"; 2], None);
+    let directory = TempDir::new().unwrap();
+    assert_eq!(compose_restarts(directory.path(), &leader), "docker compose n1\ndocker compose n2\n");
+
+    let directory = TempDir::new().unwrap();
+    fs::write(directory.path().join("without-plugin"), "").unwrap();
+    assert_eq!(compose_restarts(directory.path(), &leader), "docker-compose n1\ndocker-compose n2\n");
 }
