@@ -73,10 +73,7 @@ class Image:
         options += ["--tmpfs", "/usr/local", "--dir", "/usr/local/bin"]
         return options + self.program_mount
 
-    def create_volume(self, directory, mount_point):
+    def command_to_create_volume(self, directory, mount_point):
         """As in Docker, a new volume gets the owner and the files that the image has at its mount point."""
         original = self.root / Path(mount_point).relative_to("/")
-        if original.exists():
-            run("cp", "--archive", original, directory)
-        else:
-            directory.mkdir()
+        return ["cp", "--archive", original, directory] if original.exists() else ["mkdir", directory]

@@ -50,15 +50,16 @@ class Project:
     def docker_function(self) -> str:
         """Defines `docker` for a shell script that works on the nodes' volumes while the project is down."""
         nodes = "".join(
-            f'{node.name}() {{ {shlex.join(map(str, node.sandboxed(self.image.entrypoint)))} "$@"; }}\n'
+            f'{node.name}() {{ {node.volume_script()} {shell_line(node.sandboxed(self.image.entrypoint))} "$@"; }}\n'
             for node in self.nodes
         )
         return f"""{nodes}docker() {{
           case $* in
-            'compose down') ;;
+            'compose rm -sf') ;;
             'compose run --rm -T --no-deps '*) "${{@:6}}" ;;
             'compose run --rm -T '*) "${{@:5}}" ;;
-            'volume rm '*) (cd {shlex.quote(str(self.directory))} && find "${{@:3}}" -mindepth 1 -delete) ;;
+            # Like Docker, `rm` fails for a missing volume unless it has -f, and still removes the others.
+            'volume rm '*) (cd {shlex.quote(str(self.directory))} && rm -r "${{@:3}}") ;;
             *) echo "the tests do not know: docker $*" >&2 && return 1 ;;
           esac
         }}
@@ -71,10 +72,11 @@ class Project:
             if not source.exists():
                 source.mkdir(parents=True)
             return source
-        source = self.directory / self.config["volumes"][volume["source"]]["name"]
-        if not source.exists():
-            self.image.create_volume(source, volume["target"])
-        return source
+        return self.directory / self.config["volumes"][volume["source"]]["name"]
+
+
+def shell_line(command):
+    return shlex.join(map(str, command))
 
 
 def the_dockerfile(services):
@@ -116,10 +118,20 @@ class Service:
         """Starts the service as if in a new container: only the volumes persist."""
         run("rm", "-rf", "--one-file-system", self.root)
         run("cp", "--archive", self.image.root, self.root)
+        run("sh", "-ec", self.volume_script())
         with self.log.open("a") as log:
             process = subprocess.Popen(self.sandboxed(self.command()), stdout=log, stderr=log, process_group=0)
         self.process = self.project.cleanup.enter_context(process)
         self.project.cleanup.callback(self.kill)
+
+    def volume_script(self) -> str:
+        """Creates the missing volumes of this service. Like Compose 2, it leaves those of other services missing."""
+        script = ""
+        for volume in self.settings.get("volumes", []):
+            source = self.project.source_of(volume)
+            create = self.image.command_to_create_volume(source, volume["target"])
+            script += f"{shell_line(['test', '-e', source])} || {shell_line(create)};"
+        return script
 
     def stop(self):
         """Signals the command directly, because bwrap does not forward signals."""

@@ -209,6 +209,12 @@ class ComposeFile(unittest.TestCase):
                 self.assertEqual(holder["fence"], grant["fence"])
 
     def test_the_restore_of_the_manual_brings_back_the_locks_of_the_backup(self) -> None:
+        self.check_restore(lost_volumes=[])
+
+    def test_the_restore_of_the_manual_works_if_volumes_are_missing(self) -> None:
+        self.check_restore(lost_volumes=["n2-data", "n3-data"])
+
+    def check_restore(self, lost_volumes: list[str]) -> None:
         self.certs = self.checkout / "certs/operator"
         with self.compose_up() as project:
             grant = self.holdfast("acquire", "kept", "--ttl=1h")
@@ -217,6 +223,8 @@ class ComposeFile(unittest.TestCase):
             run("bash", "-ec", back_up, cwd=self.checkout)
             self.holdfast("acquire", "newer", "--ttl=1h")
             project.down()
+            for volume in lost_volumes:
+                shutil.rmtree(project.source_of({"type": "volume", "source": volume}))
             # Docker gives a container's standard input to its user, who can then open /dev/stdin.
             shutil.chown(self.checkout / "before-upgrade.hfbackup", 65532)
             output = run("bash", "-ec", project.docker_function() + block_of_the_manual("restore"), cwd=self.checkout)
@@ -238,6 +246,24 @@ class ComposeFile(unittest.TestCase):
             self.holdfast("cluster", "add", "4")
             voters = {it["id"]: it["peer_addr"] for it in self.holdfast("cluster", "status")["members"] if it["voter"]}
             self.assertEqual(voters, {1: "n1:7201", 2: "n2:7201", 4: "n3:7201"})
+
+    def test_the_override_file_of_the_manual_replaces_two_nodes_after_a_recovery_from_the_third(self) -> None:
+        self.certs = self.checkout / "certs/operator"
+        new_ids = {"n1": "4", "n2": "5"}
+        with self.compose_up() as project:
+            project.down()
+            project.services["n3"].run("holdfast", "recover", "--yes")
+            override, entry = block_of_the_manual("HOLDFAST_JOIN").split("  n3:\n")
+            for name, node_id in new_ids.items():
+                shutil.rmtree(project.source_of({"type": "volume", "source": f"{name}-data"}))
+                override += f"  {name}:\n" + entry.replace('"4"', f'"{node_id}"')
+            (self.checkout / "docker-compose.override.yml").write_text(override)
+            project.reconfigure(self.checkout, {})
+            project.up()
+            for node_id in new_ids.values():
+                self.holdfast("cluster", "add", node_id)
+            voters = {it["id"]: it["peer_addr"] for it in self.holdfast("cluster", "status")["members"] if it["voter"]}
+            self.assertEqual(voters, {3: "n3:7201", 4: "n1:7201", 5: "n2:7201"})
 
     def test_a_lost_ca_is_not_replaced_while_the_nodes_have_its_certificates(self):
         with self.compose_up() as project:
