@@ -140,13 +140,17 @@ async fn a_stopped_container_fails_and_leaves_its_run_to_the_next_one() {
 }
 
 #[tokio::test]
-async fn a_display_that_starts_before_the_lock_is_not_awaited() {
+async fn a_display_that_starts_before_the_lock_finds_no_stale_lock_file_and_is_not_awaited() {
     let cluster = Cluster::start(1).await;
     let mut terminal = terminal_of(&cluster);
+    let xvfb = format!("[ ! -e .X99-lock ] || exit; {ENDLESS} >/dev/null 2>&1 & echo $! >display");
+    // The lock file in `/tmp` may belong to a display of this machine.
     let script = block_of(JOBS, "sh", "Xvfb")
-        .replace("Xvfb :99 &", &format!("{ENDLESS} >/dev/null 2>&1 & echo $! >display"))
+        .replace("/tmp/", "./")
+        .replace("Xvfb :99 &", &xvfb)
         .replace("python job.py", "echo rendered");
     install(&mut terminal, "start", &script);
+    terminal.run("touch .X99-lock", "").unwrap();
     terminal.run("timeout 60 ./start && kill $(cat display) && echo ended", "rendered\nended\n").unwrap();
 }
 
@@ -184,11 +188,27 @@ async fn a_logged_backup_restarts_its_database_after_a_success_and_after_a_stop(
         trap 'pg_ctl stop -m immediate >&2' EXIT
         pg_ctl start -l postgres.log >&2
         for stop in '' yes; do
-            STOP=$stop timeout 60 sh -c 'echo $$ >supervisor; exec holdfast lock backup --kill-after 1m -- bash job' >&2 &&
+            STOP=$stop timeout 60 sh -c 'echo $$ >supervisor; exec holdfast lock backup --kill-after 1m -- ./job' >&2 &&
                 echo status0 || echo status$?
             pg_ctl status >&2 && echo running
         done
         [ $(grep -c 'server started' backup.log) = 2 ] && echo logged"#;
     install(&mut terminal, "steps", steps);
     terminal.run("LC_ALL=C sh -e steps", "status0\nrunning\nstatus143\nrunning\nlogged\n").unwrap();
+}
+
+#[tokio::test]
+async fn the_backup_of_a_systemd_unit_restarts_its_database_at_whichever_step_it_is_stopped() {
+    let cluster = Cluster::start(1).await;
+    let mut terminal = terminal_of(&cluster);
+    install(&mut terminal, "job", &block_of(SIGNALS, "sh", "systemctl stop"));
+    let step = "echo $step; [ $step != $STOP_AT ] || { kill $(cat supervisor); exec sleep 60; }";
+    install(&mut terminal, "systemctl", &format!("#!/bin/sh\nstep=$1; {step}"));
+    install(&mut terminal, "backup", &format!("#!/bin/sh\nstep=backup; {step}"));
+    let lock = "sh -c 'echo $$ >supervisor; exec holdfast lock backup --kill-after 1m -- ./job'";
+    for (stop_at, steps) in
+        [("never", "stop\nbackup\nstart\n"), ("backup", "stop\nbackup\nstart\n"), ("stop", "stop\nstart\n")]
+    {
+        terminal.run(&format!("PATH=$PWD:$PATH STOP_AT={stop_at} timeout 60 {lock}"), steps).unwrap();
+    }
 }
