@@ -66,9 +66,10 @@ class Lease:
         self._endings: list[Ending] = []
 
     def extend(self, sent: float, grant: Grant) -> None:
-        # Every response gives a safe estimate of the same moment, so a slow renewal must not bring it forward.
-        end = local_deadline(sent, grant.max_left)
-        self._max_hold_end = max(end, self._max_hold_end) if self._max_hold_end < math.inf else end
+        if grant.max_left < math.inf:
+            # Every response gives a safe estimate of the same moment, so a slow renewal must not bring it forward.
+            end = local_deadline(sent, grant.max_left)
+            self._max_hold_end = max(end, self._max_hold_end) if self._max_hold_end < math.inf else end
         self._expiry = local_deadline(sent, grant.ttl)
 
     def deadline(self) -> float:
