@@ -17,6 +17,7 @@ class NightlyJob(Tutorial):
         self.assert_shown(self.shell.try_run(self.block("by hand")), self.block("unguarded write"))
         self.assert_shown(self.shell.run(self.block("WORK_SECONDS=25")), self.block("already done"))
         self.pause_the_holder()
+        self.assertIn("release: ok", self.shell.run("WORK_SECONDS=0 ./worker 'reports/first half' worker-a"))
         self.fail_a_job_and_retry_with_an_unreachable_node()
         self.shell.run(self.block("exit"))
         self.shell.wait_until("! pgrep -x 'holdfast|postgres'")
