@@ -4,7 +4,8 @@
 usage: fenced_write.py COMMAND [ARGUMENT...]
 
 The command connects as the PG* variables say, acquires the lock `invoices`, and inserts one row into the table of that
-name. It runs twice. The second time, the database has seen a higher fence, so the command must fail and write nothing.
+name. It must set a timeout for idle transactions before it calls the guard. It runs twice. The second time, the
+database has seen a higher fence, so the command must fail and write nothing.
 
 Exits with 77 if PostgreSQL is not installed, unless CI is "true". POSTGRES_BIN is the directory with its programs.
 """
@@ -19,6 +20,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 GUARD = Path(__file__).resolve().parents[2] / "guards/postgresql.sql"
+# Makes the guard record the timeout that is in force when it first sees a lock.
+RECORD_TIMEOUT = (
+    "ALTER TABLE holdfast_fences ADD timeout text DEFAULT current_setting('idle_in_transaction_session_timeout')"
+)
 
 
 def main(command: list[str]) -> int:
@@ -34,9 +39,11 @@ def main(command: list[str]) -> int:
             return subprocess.check_output(psql, input=text, env=env, text=True).strip()
 
         sql(GUARD.read_text())
+        sql(RECORD_TIMEOUT)
         sql("CREATE TABLE invoices (number int); SELECT holdfast_protect('invoices', 'invoices')")
         subprocess.run(command, env=env, check=True)
         assert sql("SELECT count(*) FROM invoices") == "1", "the holder's write was not committed"
+        assert sql("SELECT timeout FROM holdfast_fences") != "0", "a frozen holder would block its successor"
 
         sql("UPDATE holdfast_fences SET fence = fence * 2")
         stale = subprocess.run(command, env=env, capture_output=True, text=True, check=False)

@@ -78,10 +78,12 @@ def test_the_manuals_deposit_reports_success_exactly_if_it_is_committed(serve, p
     db, env = postgres
     db.execute("CREATE TABLE accounts (id int, balance int UNIQUE DEFERRABLE INITIALLY DEFERRED)")
     db.execute("INSERT INTO accounts VALUES (1, 0), (2, 2)")
+    db.execute(fenced_write.RECORD_TIMEOUT)
     app = example_with("FastAPI()").replace("FastAPI()", "FastAPI(dependencies=[Depends(send_mail)])")
     (tmp_path / "bank.py").write_text(BANK + app)
     send = serve("bank:api", env=env)
     assert deposit() == (200, 1), "a background task that fails must not roll the deposit back"
+    assert db.execute("SELECT timeout FROM holdfast_fences").fetchall() == [("1min",)]
     assert deposit() == (500, 1), "a commit that violates the constraint must fail the request"
     db.execute("DELETE FROM accounts WHERE id = 2")
     assert deposit() == (200, 2)

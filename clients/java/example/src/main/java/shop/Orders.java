@@ -23,6 +23,8 @@ public class Orders {
         Hold hold = Hold.current();
         LOG.log(System.Logger.Level.INFO, "Waiting for the parcel of order " + id);
         awaitParcel(id);
+        // Ends a frozen holder's transaction. It must exceed any pause between statements, or a slow API call fails.
+        database.sql("SET LOCAL idle_in_transaction_session_timeout = '60s'").update();
         // The database rejects this if the process has paused, and a newer holder has written meanwhile.
         database.sql("SELECT holdfast_guard(?, ?)")
                 .params(hold.name(), hold.fence())
