@@ -158,7 +158,10 @@ impl Lease {
     /// Records when the maximum hold time ends, based on the response to a request sent at `sent`.
     pub(crate) fn set_max_hold(&self, sent: Moment, max_left_ms: Option<u64>) {
         if let Some(left) = max_left_ms.map(Duration::from_millis) {
-            *self.max_deadline.lock().expect("the mutex is not poisoned") = Some(local_deadline(sent, left));
+            // Every response gives a safe estimate of the same moment, so a slow renewal must not bring it forward.
+            let end = local_deadline(sent, left);
+            let mut known = self.max_deadline.lock().expect("the mutex is not poisoned");
+            *known = Some(known.map_or(end, |known| known.max(end)));
         }
     }
 
