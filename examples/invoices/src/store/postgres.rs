@@ -103,6 +103,8 @@ fn raise_fence(
     lock: &str,
     fence: u64,
 ) -> Result<FencedResult<()>, StoreError> {
+    // Ends a frozen holder's transaction, which would block the next holder. It must exceed any pause between statements.
+    transaction.batch_execute("SET LOCAL idle_in_transaction_session_timeout = '60s'")?;
     if transaction.execute(sql::RAISE_FENCE, &[&lock, &to_column(fence)])? == 1 {
         return Ok(Ok(()));
     }
