@@ -127,7 +127,8 @@ def test_a_user_a_password_and_tls_work_and_the_password_is_stored_nowhere(migra
     for command in (["ca"], ["node", "old", "--host", host]):
         subprocess.run([BINARY, "certs", *command], cwd=tmp_path, check=True)
     tls = ["--tls-cert-file", tmp_path / "old/tls.crt", "--tls-key-file", tmp_path / "old/tls.key"]
-    users = "--user default on nopass +ping --user mover on >open-sesame ~* &* +@all -@admin +client|tracking".split()
+    mover = "--user mover on >open-sesame ~* &* +@all -@admin +client|tracking"
+    users = f"--user default on nopass +ping +del {mover}".split()
     migration.old.start(OLD_REDIS, "--port", 0, "--tls-port", port, "--tls-auth-clients", "no", *tls, *users)
     (tmp_path / "password").write_text("open-sesame-not")
     files = f"--redis-upstream-password-file={tmp_path}/password", f"--redis-upstream-ca-file={tmp_path}/old/ca.crt"

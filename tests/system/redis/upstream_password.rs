@@ -107,12 +107,12 @@ async fn only_clients_with_credentials_of_the_old_redis_reach_it() {
 }
 
 #[tokio::test]
-async fn a_default_user_without_a_password_admits_clients_only_if_it_may_ping() {
+async fn a_default_user_without_a_password_admits_clients_only_if_it_may_delete() {
     let Some(mut old) = Protected::start().await else { return };
     let cluster = old.behind_a_node().start().await;
     log_in(&cluster, "app of-app").await;
     assert_eq!(old.admin.ask("AUTH mover of-mover").await, "OK");
-    for rules in ["off nopass +@all", "on nopass -@all"] {
+    for rules in ["off nopass +@all", "on nopass -@all", "+ping", "+@read", "resetkeys"] {
         assert_eq!(old.admin.ask(&format!("ACL SETUSER default {rules}")).await, "OK");
         for command in ["AUTH anything", "AUTH default anything", "HELLO 3 AUTH default anything"] {
             let mut redis = cluster.node(1).redis().await;
@@ -120,8 +120,16 @@ async fn a_default_user_without_a_password_admits_clients_only_if_it_may_ping() 
             assert_eq!(redis.ask("DEL session:1").await, NO_AUTH, "{rules}: {command}");
         }
     }
-    assert_eq!(old.admin.ask("ACL SETUSER default +ping").await, "OK");
+    // The migration guide limits the keys in this way.
+    assert_eq!(old.admin.ask("ACL SETUSER default +@all resetkeys ~cache:*").await, "OK");
     log_in(&cluster, "default anything").await;
+    assert_eq!(cluster.node(1).redis().await.ask("GET session:1").await, "secret");
+    old.admin.ask("ACL LOG 1").await.has("holdfast:move:unused");
+    assert_eq!(
+        old.admin.pipeline(&["ACL SETUSER default allkeys", "CONFIG SET maxmemory 1"]).await,
+        "[OK, OK]"
+    );
+    log_in(&cluster, "while-redis-is-full").await;
 }
 
 #[tokio::test]

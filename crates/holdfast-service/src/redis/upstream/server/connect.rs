@@ -71,7 +71,14 @@ impl UpstreamConfig {
                 result => return is_accepted(result),
             }
         }
-        is_accepted(link.call(command(&["PING"])).await)
+        // A read would admit a read-only user, and `SET` fails when Redis is full. The key never exists.
+        match link.call(command(&["DEL", &format!("{OWN_PREFIX}unused")])).await {
+            // Only the key or the database is denied. The manual limits the default user's keys before a take-over.
+            Err(Fault::Refused { line, .. }) if line.starts_with("NOPERM") && line.contains("to access") => {
+                Ok(true)
+            }
+            result => is_accepted(result),
+        }
     }
 
     pub(super) async fn open(&self, endpoint: &Endpoint, protocol: Protocol) -> Result<Link, Fault> {
