@@ -37,7 +37,7 @@ use crate::listener::sockets::{ClientListeners, Listeners, listen_error};
 use crate::listener::{
     AcceptLoopProbe, DRAIN_TIMEOUT, Listener, Port, PortKind, ProbeResponder, auxiliary, stop_requested,
 };
-use crate::redis::{Loading, RELEASE_TIMEOUT, RedisPort};
+use crate::redis::{RELEASE_TIMEOUT, RedisPort};
 use crate::tls::Transport;
 use crate::traces::Traces;
 use crate::{health, routes};
@@ -330,8 +330,8 @@ impl Node {
     }
 }
 
-fn opening_ports(transport: &Arc<Transport>, trusted_proxies: Vec<IpNet>) -> Port<ClientPorts<Loading>> {
-    let protocol = ClientPorts { http: Http::new(routes::startup_router()), redis: Some(Loading) };
+fn opening_ports(transport: &Arc<Transport>, trusted_proxies: Vec<IpNet>) -> Port<ClientPorts> {
+    let protocol = ClientPorts { http: Http::new(routes::startup_router()), redis: None };
     Port { protocol, transport: transport.clone(), trusted_proxies }
 }
 

@@ -10,7 +10,6 @@ mod dispatch;
 mod handshake;
 mod info;
 mod info_statistics;
-mod loading;
 mod multi;
 mod port;
 mod resp_connection;
@@ -26,7 +25,6 @@ use std::sync::Arc;
 use holdfast_service::redis::RedisService;
 use tokio::sync::watch;
 
-pub(crate) use self::loading::Loading;
 pub(crate) use self::port::{RELEASE_TIMEOUT, RedisPort};
 use self::resp_connection::RespConnection;
 use self::state::ConnectionState;

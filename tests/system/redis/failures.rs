@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_tests::{Attempt, PATIENCE, RedisReply, Setup, eventually, let_pass};
+use holdfast_tests::{Attempt, LoopbackHost, PATIENCE, RedisReply, Setup, eventually, let_pass};
+use tempfile::NamedTempFile;
 
 use super::{ask_until_served, lose_quorum, start};
 use crate::storage::backups::{back_up, json_output, restore_node};
@@ -76,15 +77,33 @@ async fn a_watch_that_found_no_leader_aborts_the_transaction_unless_it_is_repeat
 
 #[tokio::test]
 async fn a_node_that_stays_without_a_leader_disconnects_its_clients() {
-    let cluster = start(2).await;
+    // One test waits for both clusters, because that takes 30 s.
+    let (cluster, password) = (start(2).await, NamedTempFile::new().unwrap());
+    let args = vec![
+        format!("--redis-upstream=redis://{}", LoopbackHost::choose().reserve(1)[0].client),
+        format!("--redis-upstream-password-file={}", password.path().display()),
+    ];
+    std::fs::write(&password, "secret").unwrap();
+    let migrating = Setup { args, ..Setup::nodes(2) }.with_redis().make();
+    migrating.node(1).start();
     let (mut redis, mut subscriber) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
     subscriber.ask("SUBSCRIBE jobs").await;
     lose_quorum(&cluster, 1).await;
     redis.ask("GET job").await.has("-LOADING ");
     assert_eq!(redis.ask("PING").await, "PONG");
-    subscriber.reply().await.has("-LOADING ");
     assert_eq!(subscriber.reply().await, "(closed)");
+    migrating.node(1).wait_for_log("serving").await;
+    migrating.node(1).redis().await.ask("AUTH secret").await.has("-LOADING ");
+    cluster.node(1).wait_for_log("This node has no leader, so it cannot receive messages").await;
     assert_eq!(ask_until_served(&mut redis, "GET job").await, "(closed)");
+
+    let mut newcomer = cluster.node(1).redis().await;
+    newcomer.ask("GET job").await.has("-LOADING ");
+    assert_eq!(newcomer.reply().await, "(closed)");
+    ask_until_served(&mut migrating.node(1).redis().await, "GET job").await;
+    let log_in = async |handshake| migrating.node(1).redis().await.ask(handshake).await;
+    let replies = tokio::join!(log_in("AUTH secret"), log_in("HELLO 3 AUTH default secret"));
+    assert_eq!([replies.0, replies.1], ["(closed)"; 2]);
 }
 
 #[tokio::test]

@@ -50,7 +50,7 @@ async fn a_full_key_space_refuses_new_keys_and_evicts_none() {
 }
 
 #[tokio::test]
-async fn clients_that_do_not_read_are_disconnected_with_an_error_and_affect_no_other_client() {
+async fn clients_that_do_not_read_are_disconnected_and_affect_no_other_client() {
     let cluster = start(1).await;
     let node = cluster.node(1);
     let (mut redis, mut subscriber, mut greedy) =
@@ -58,20 +58,23 @@ async fn clients_that_do_not_read_are_disconnected_with_an_error_and_affect_no_o
     assert_eq!(redis.call(&["SET", "k", &"v".repeat(4_000)]).await, "OK");
     let patterns: Vec<_> = (1..=50).map(|stars| format!("PSUBSCRIBE {}", "*".repeat(stars))).collect();
     subscriber.pipeline(&patterns).await;
-    let ends_with_error = async |client: &mut RedisConnection, errors, words| {
+    let after_backlog = async |client: &mut RedisConnection, errors| {
         metric_becomes(node, r#"holdfast_redis_errors_total{error="ERR"}"#, errors).await;
         let mut last = client.reply().await;
         while matches!(last, RedisReply::Parts(..)) {
             last = client.reply().await;
         }
-        last.has("-ERR");
-        last.has(words);
-        assert_eq!(client.reply().await, "(closed)");
+        last
     };
     redis.pipeline(&vec![format!("PUBLISH c {}", "m".repeat(4_000)); 200]).await;
-    ends_with_error(&mut subscriber, 1, "").await;
+    assert_eq!(after_backlog(&mut subscriber, 1).await, "(closed)");
     greedy.send(&vec![format!("MGET{}", " k".repeat(100)); 100]).await;
-    ends_with_error(&mut greedy, 2, "is not reading").await;
+    after_backlog(&mut greedy, 2).await.has("-ERR the client is not reading");
+    assert_eq!(greedy.reply().await, "(closed)");
+    let mut both = node.redis().await;
+    both.pipeline(&["HELLO 3", "SUBSCRIBE c"]).await;
+    both.send(&vec![format!("MGET{}", " k".repeat(100)); 100]).await;
+    assert_eq!(after_backlog(&mut both, 3).await, "(closed)");
     assert_eq!(redis.ask("EXISTS k").await, "1");
 }
 

@@ -187,7 +187,6 @@ async fn a_new_policy_ends_the_waits_and_subscriptions_that_it_forbids() {
     .await;
     secured.apply(&section("billing", "hold = ['a']")).await;
     waiter.reply().await.has("-NOPERM");
-    subscriber.reply().await.has("-NOPERM");
     assert_eq!(subscriber.reply().await, "(closed)");
     assert_eq!(olga.ask("PUBLISH a x").await, "1");
     assert_eq!(kept.reply().await, "[message, a, x]");

@@ -210,7 +210,7 @@ async fn a_connection_from_after_the_take_over_is_checked_after_a_hand_back() {
     http.post("/v1/redis/hand-back", &json!({}), Duration::ZERO).await.ok();
     assert_eq!(application.ask("GET session:1").await, "secret");
     assert_eq!(stranger.ask("GET session:1").await, NO_AUTH);
-    assert_eq!([subscriber.reply().await, blocked.reply().await], [NO_AUTH; 2]);
+    assert_eq!([subscriber.reply().await, blocked.reply().await], ["(closed)", NO_AUTH]);
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use holdfast_tests::{Attempt, Cluster, PATIENCE, RetryingClient, Setup, eventually};
+use holdfast_tests::{Attempt, Cluster, PATIENCE, RedisConnection, RetryingClient, Setup, eventually};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -214,11 +214,9 @@ async fn a_node_that_starts_on_a_full_disk_serves_once_there_is_room() {
     // Meanwhile the node stays up and tells clients that it is unavailable.
     assert_eq!(client.get("/livez").await.unwrap().status, 200);
     assert_eq!(client.renew(&hold).await.unwrap().code(), "no_leader");
-    let mut redis = node.redis().await;
-    for reply in redis.pipeline(&["PING", "PEXPIRE lock 1000"]).await.parts() {
-        reply.has("-LOADING This node is still opening");
+    for address in [node.redis_addr(), node.sentinel_addr()] {
+        assert_eq!(RedisConnection::open(address).await.ask("PING").await, "(closed)");
     }
-    assert_eq!(redis.reply().await, "(closed)");
     fs::remove_file(ballast).unwrap();
     node.ready(PATIENCE).await;
     assert_eq!(client.renew(&hold).await.unwrap().ok().fence(), fence);

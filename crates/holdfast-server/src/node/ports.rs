@@ -11,14 +11,17 @@ use crate::error::ServeError;
 use crate::http::Http;
 use crate::listener::sockets::{ClientListeners, listen_error};
 use crate::listener::{ClientStream, Connection, Ended, PortKind, Protocol};
+use crate::redis::RedisPort;
 
 /// Hands each connection to the protocol of its port.
-pub(super) struct ClientPorts<R> {
+pub(super) struct ClientPorts {
     pub(super) http: Http,
-    pub(super) redis: Option<R>,
+    /// `None` closes Redis connections without a reply, as the node does while it opens its data directory. After
+    /// `LOADING` and a close, Redisson would keep using the dead socket.
+    pub(super) redis: Option<RedisPort>,
 }
 
-impl<R: Protocol> Protocol for ClientPorts<R> {
+impl Protocol for ClientPorts {
     async fn serve<S: ClientStream>(
         &self,
         stream: S,

@@ -151,10 +151,14 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
     async fn has_room(&mut self) -> bool {
         if !self.state.must_close && !self.wire.has_room() && !self.wire.make_room().await {
             self.batch.clear();
-            self.close_with(&Reply::error(format!(
+            let error = Reply::error(format!(
                 "ERR the client is not reading its replies (limit: {UNREAD_BYTES_MAX} bytes). No later command was \
                  run. Send shorter pipelines"
-            )));
+            ));
+            match self.state.subscriber {
+                Some(_) => self.state.disconnect_subscriber(&error),
+                None => self.close_with(&error),
+            }
         }
         !self.state.must_close
     }
@@ -206,6 +210,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         if request.command.name == "reset" {
             self.mirror = Mirror::new(&self.state.port.upstream);
         }
+        let is_handshake = matches!(request.command.name, "auth" | "hello");
         let reply = match route {
             Route::Batch => return self.batch.push(request),
             Route::Queue => match self.state.queue(request).await {
@@ -220,6 +225,12 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             Route::Subscriptions => return self.change_subscriptions(&request).await,
             Route::Connection => self.state.handle(&request).await,
         };
+        // After `LOADING`, Redisson repeats its handshake on the same socket, and keeps that socket even if it is closed.
+        if is_handshake && reply.error_kind() == Some(ErrorKind::Loading) && self.state.redis.is_cut_off() {
+            self.state.redis.metrics().count_error(ErrorKind::Loading);
+            self.state.must_close = true;
+            return;
+        }
         self.send(&reply);
     }
 
@@ -240,6 +251,9 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             if !self.state.must_close {
                 self.deliver_messages(); // An empty mailbox can still have an error.
             }
+            if self.state.must_close {
+                return; // A confirmation would tell the client that it has received every message.
+            }
             self.state.subscriber.take_if(|subscriber| subscriber.count() == 0);
         }
         if !self.state.is_sentinel() {
@@ -258,14 +272,13 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         self.send_all(&replies);
     }
 
-    /// Closes the connection after an error of the mirror, without sending a `LOADING`. Libraries subscribe again after a
-    /// lost connection, but after an error reply ioredis crashes or drops the subscription.
+    /// Closes the connection because the mirror has failed a command, without sending a `LOADING`. Libraries subscribe
+    /// again after a lost connection, but after an error reply ioredis crashes or drops the subscription.
     fn end_subscriptions(&mut self, reply: &Reply) {
         match reply.error_kind() {
-            Some(kind @ ErrorKind::Loading) => self.state.redis.metrics().count_error(kind),
-            _ => self.send(reply),
+            Some(ErrorKind::Loading) => self.state.disconnect_subscriber(reply),
+            _ => self.close_with(reply),
         }
-        self.state.must_close = true;
     }
 
     async fn run_batch(&mut self) {
@@ -331,7 +344,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         }
         match self.mirror.take_messages(&self.state.caller, self.state.subscriber.as_ref()).await {
             Ok(messages) => self.send_all(&messages),
-            Err(reply) => self.end_subscriptions(&reply),
+            Err(reply) => self.state.disconnect_subscriber(&reply),
         }
     }
 

@@ -67,14 +67,23 @@ impl ConnectionState<'_> {
         self.subscriber.as_ref().map_or(0, Subscriber::backlog_len)
     }
 
-    /// Returns about `room` bytes of pending messages. They end with an error if the subscriber missed some or lost its
+    /// Returns about `room` bytes of pending messages. Disconnects the subscriber if it missed some or lost its
     /// permission.
     pub(super) fn take_messages(&mut self, room: usize) -> Vec<Reply> {
         self.must_close |= self.redis.has_token_ended(&self.caller);
         let Some(subscriber) = &self.subscriber else { return Vec::new() };
-        let messages = self.redis.take_messages(&self.caller, subscriber, room);
-        self.must_close |= messages.last().is_some_and(Reply::is_error);
+        let mut messages = self.redis.take_messages(&self.caller, subscriber, room);
+        if let Some(error) = messages.pop_if(|last| last.is_error()) {
+            self.disconnect_subscriber(&error);
+        }
         messages
+    }
+
+    /// Closes the connection without sending `error`, because an error that they did not ask for crashes Node.js clients.
+    pub(super) fn disconnect_subscriber(&mut self, error: &Reply) {
+        if !std::mem::replace(&mut self.must_close, true) {
+            self.redis.record_disconnected_subscriber(&self.caller, error);
+        }
     }
 
     pub(super) async fn pubsub(&self, args: &[Bytes]) -> Result<Reply, Reply> {

@@ -67,6 +67,7 @@ pub struct RedisService {
     pub(super) failures: watch::Sender<u64>,
     pub(super) redlock_logged: Mutex<Option<Instant>>,
     pub(super) browser_logged: Mutex<Option<Instant>>,
+    pub(super) subscriber_logged: Mutex<Option<Instant>>,
     pub(super) password_logged: OnceLock<()>,
     /// Set if an old Redis is configured with `--redis-upstream`.
     pub(super) other_store: OnceLock<Arc<dyn OtherStore>>,

@@ -17,7 +17,7 @@ use crate::error::ServiceResult;
 use crate::operation::Operation;
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::errors::{reply_of, within};
-use crate::redis::state::RedisService;
+use crate::redis::state::{RedisService, is_warning_due};
 use crate::throttle::time_of_work;
 
 impl RedisService {
@@ -63,6 +63,19 @@ impl RedisService {
         }
         check.finish(None);
         checked.map_or_else(|error| vec![reply_of(&error)], |()| messages)
+    }
+
+    /// Counts and logs the error that a subscriber is disconnected for, and is not sent.
+    pub fn record_disconnected_subscriber(&self, caller: &RedisCaller, error: &Reply) {
+        let Reply::Error(error) = error else { return };
+        self.metrics().count_error(error.kind);
+        if is_warning_due(&self.subscriber_logged) {
+            tracing::warn!(
+                client = caller.client.address.map(|address| address.to_string()),
+                reason = &*String::from_utf8_lossy(&error.line),
+                "disconnected a Redis subscriber"
+            );
+        }
     }
 
     /// The readable channels that have subscribers in the cluster.
