@@ -1,18 +1,23 @@
 //! A node that listens beyond loopback creates a cluster only if it has a member list, and certificates or `--insecure`.
+//! It creates a cluster of one only if no running cluster calls it.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Stdio;
 
-use holdfast_tests::{Cluster, LoopbackHost, PATIENCE, holdfast};
+use holdfast_tests::{Cluster, LoopbackHost, PATIENCE, Setup, eventually, holdfast};
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::TcpStream;
 use tokio::process::Command;
 
+use crate::security::tls::Certs;
 use crate::storage::backups::{back_up, error_of, json_output};
 
 const UNLISTED: &str = "no members are configured";
 const UNPROTECTED: &str = "HOLDFAST_INSECURE=true";
+const CALLED: &str = "as member 1 of a running cluster";
+const WATCHES: &str = "before creating a cluster";
 const SERVES: &str = "serving";
 const LEADS: &str = "leader elected";
 
@@ -51,8 +56,8 @@ impl Machine {
         error_of(&output)
     }
 
-    /// Runs a node until it logs these words, and then kills it.
-    async fn logs(command: &mut Command, words: &str) {
+    /// Runs a node until it logs these words, and then kills it. Returns the log.
+    async fn logs(command: &mut Command, words: &str) -> String {
         let mut node = command.stderr(Stdio::piped()).spawn().unwrap();
         let (mut lines, mut log) = (BufReader::new(node.stderr.take().unwrap()).lines(), String::new());
         while !log.contains(words) {
@@ -60,10 +65,11 @@ impl Machine {
             log += &line.unwrap().expect(&log);
         }
         node.kill().await.unwrap();
+        log
     }
 
-    async fn starts(&self, flags: &str, words: &str) {
-        Self::logs(&mut self.command(&format!("serve {flags}")), words).await;
+    async fn starts(&self, flags: &str, words: &str) -> String {
+        Self::logs(&mut self.command(&format!("serve {flags}")), words).await
     }
 
     fn with_backup_of(cluster: &Cluster) -> Self {
@@ -124,6 +130,65 @@ async fn the_files_of_a_node_that_never_had_a_cluster_do_not_exempt_it() {
         machine.starts(&flags, SERVES).await;
         assert!(machine.refuses("serve --insecure").await.contains(UNLISTED));
         assert!(machine.refuses(&format!("serve {list}")).await.contains(UNPROTECTED));
+    }
+}
+
+/// A machine with an empty disk at the address of node 1, which it replaces.
+fn reinstalled_first_node(cluster: &Cluster) -> Machine {
+    cluster.node(1).kill();
+    Machine { peer: cluster.node(1).addresses().peer.to_string(), ..Machine::new() }
+}
+
+#[tokio::test]
+async fn a_member_that_lists_only_itself_creates_no_cluster_until_it_is_removed() {
+    let alone = "--insecure --initial-cluster=1=localhost:1";
+    let cluster = Cluster::start(3).await;
+    let machine = reinstalled_first_node(&cluster);
+    let error = machine.refuses(&format!("serve {alone}")).await;
+    let steps =
+        [CALLED, "mounted", "stop this node first", "cluster remove 1", "--join", "stop all its nodes"];
+    assert!(steps.map(|words| error.find(words).expect(words)).is_sorted(), "{error}");
+    assert_eq!(machine.data_dir_mode(), None);
+
+    let absent = LoopbackHost::choose().reserve(1)[0].client;
+    machine.starts(&format!("--node-id=4 --join=http://{absent}"), SERVES).await;
+    assert!(
+        machine
+            .refuses("serve --insecure --node-id=4 --initial-cluster=4=localhost:1")
+            .await
+            .contains(CALLED)
+    );
+
+    // The cluster now sends only inquiries to this address, and an idle connection is no call either.
+    machine.runs(&format!("cluster remove 1 --timeout=1m --endpoints={}", cluster.client(2).url())).await;
+    let machine = reinstalled_first_node(&cluster);
+    let idle =
+        eventually(PATIENCE, "the peer port is open", async || TcpStream::connect(&machine.peer).await.ok());
+    let (_idle, log) = tokio::join!(idle, machine.starts(alone, LEADS));
+    assert!(log.contains(WATCHES), "{log}");
+}
+
+#[tokio::test]
+async fn a_call_over_tls_counts_even_if_the_cluster_has_no_leader() {
+    let certs = Certs::new();
+    let cluster = Setup { args: certs.args("only"), ..Setup::nodes(2) }.make();
+    certs.issue_node_certificate(&cluster);
+    cluster.start_all();
+    certs.ready(cluster.node(2)).await;
+    let machine = reinstalled_first_node(&cluster);
+    cluster.node(2).kill();
+    cluster.node(2).start();
+    cluster.node(2).wait_for_log(SERVES).await;
+    let line = format!("serve --initial-cluster=1=localhost:1 --certs={}", certs.path("node").display());
+    assert!(machine.refuses(&line).await.contains(CALLED));
+}
+
+#[tokio::test]
+async fn a_node_with_a_loopback_peer_address_or_with_a_cluster_starts_without_watching() {
+    let machine = Machine::new();
+    for list in ["PEER", "localhost:1"] {
+        let log = machine.starts(&format!("--insecure --initial-cluster=1={list}"), LEADS).await;
+        assert!(!log.contains(WATCHES), "{log}");
     }
 }
 

@@ -17,7 +17,7 @@ use super::registry::ConnectionRegistry;
 use crate::runtime::env::PeerService;
 
 /// The pause after a failed accept, usually caused by a lack of file descriptors.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+pub(super) const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
 
 /// Serves peers until `shutdown` resolves.
 ///

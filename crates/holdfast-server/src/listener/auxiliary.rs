@@ -32,7 +32,7 @@ pub(crate) async fn serve_while_opening(
     };
     let warn = async {
         tokio::time::sleep(SLOW_OPENING).await;
-        tracing::warn!("still opening the data directory; reporting this node as unavailable to clients");
+        tracing::warn!("still starting; reporting this node as unavailable to clients");
         std::future::pending().await
     };
     tokio::select! {
