@@ -7,6 +7,7 @@ mod durability;
 mod memory_budget;
 mod mount_point;
 mod moved_data_dir;
+mod permissions;
 mod reverted_disks;
 mod snapshots;
 mod strace;
