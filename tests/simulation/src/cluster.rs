@@ -254,6 +254,7 @@ impl World {
     pub(super) fn wipe(&mut self, node: NodeId) {
         let Some(hardware) = self.hardware.remove(&node) else { return };
         self.hardware.insert(node, Hardware { list: hardware.list, ..Hardware::new() });
+        self.count_directory_change(node);
     }
 
     pub(super) fn directory(&self, node: NodeId) -> Directory {
@@ -262,8 +263,13 @@ impl World {
 
     /// Gives a stopped node another data directory, and returns the one that it had.
     pub(super) fn replace_directory(&mut self, node: NodeId, directory: Directory) -> Directory {
-        self.network.with(|links| *links.directory_changes.entry(node).or_default() += 1);
+        self.count_directory_change(node);
         std::mem::replace(&mut self.hardware.get_mut(&node).expect("the machine exists").directory, directory)
+    }
+
+    /// Keeps the node's messages in flight from using the handshake of its new directory, which no real connection could.
+    fn count_directory_change(&self, node: NodeId) {
+        self.network.with(|links| *links.directory_changes.entry(node).or_default() += 1);
     }
 
     /// The operator copies the node's disk.

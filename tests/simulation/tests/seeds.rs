@@ -34,6 +34,11 @@ fn seeds_of_the_operator_profile_show_no_violation() {
 }
 
 #[test]
+fn a_message_in_flight_while_all_disks_are_wiped_does_not_reach_the_new_cluster() {
+    assert_eq!(simulate(&Plan::of(117_910_917_874_601, Profile::Operator)).violations, []);
+}
+
+#[test]
 fn seeds_of_the_recovery_profile_show_no_violation() {
     no_violation_in(Profile::Recovery);
 }
