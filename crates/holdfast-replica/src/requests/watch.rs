@@ -50,6 +50,8 @@ pub struct EventStream<R: Runtime> {
     newest_seq: u64,
     /// The reason for an initial reset.
     reset: Option<&'static str>,
+    /// The update that follows a reset from position 0. A busy cluster could drop these events before the next read.
+    oldest: Vec<Event>,
     /// Set if the last read reached the end of the history.
     subscription: Option<Subscription>,
     paused_until: Option<R::Instant>,
@@ -57,6 +59,9 @@ pub struct EventStream<R: Runtime> {
 
 impl<R: Runtime> Replica<R> {
     /// Watches the locks whose names begin with `prefix`, from `since` on, or from now on.
+    ///
+    /// A reset skips to the newest event. Only from position 0 does it lead to the oldest retained one, because that
+    /// watcher has seen no event that it could get twice.
     ///
     /// # Errors
     /// If the node cannot get a read index.
@@ -72,6 +77,7 @@ impl<R: Runtime> Replica<R> {
                 "no event has that sequence number yet: it may come from another cluster, or from before a \
                  restore",
             ),
+            oldest: Vec::new(),
             subscription: None,
             paused_until: None,
         })
@@ -159,6 +165,10 @@ impl<R: Runtime> EventStream<R> {
         if let Some(reason) = self.reset.take() {
             return Some(WatchUpdate::Reset { seq: self.seq, reason });
         }
+        if let Some(last) = self.oldest.last() {
+            self.seq = last.seq;
+            return Some(WatchUpdate::Events { events: std::mem::take(&mut self.oldest), seq: self.seq });
+        }
         let watchers = &self.inner.effects.watchers;
         let (after, history, index, subscription) = self.inner.consensus.machine.read(|state| {
             (
@@ -170,6 +180,13 @@ impl<R: Runtime> EventStream<R> {
         });
         (self.seq, self.newest_seq, self.subscription) = (history.seq(), history.seq(), Some(subscription));
         let Some(matching) = index.matching_after(&history, after, &self.filter) else {
+            if after == 0 {
+                let retained = index.matching_after(&history, history.first_seq() - 1, &self.filter);
+                self.oldest = Batch::collect(retained.into_iter().flatten()).events;
+            }
+            if let Some(first) = self.oldest.first() {
+                (self.seq, self.subscription) = (first.seq - 1, None);
+            }
             let reason = "the requested events are no longer retained";
             return Some(WatchUpdate::Reset { seq: self.seq, reason });
         };

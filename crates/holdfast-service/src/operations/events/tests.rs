@@ -96,6 +96,19 @@ async fn only_a_watcher_that_missed_matching_events_is_woken_and_reset() {
 }
 
 #[tokio::test]
+async fn a_watcher_from_position_0_gets_the_retained_events_after_its_reset_even_on_a_busy_node() {
+    let node = Node::start().await;
+    let mut watcher = node.watch("").await;
+    node.acquire("old", EVENTS_KEPT + 5).await;
+    assert!(matches!(watcher.next().await, Some(Update::Reset(EventReset { seq: 5, .. }))));
+    node.acquire("new", 3).await;
+    assert_eq!(heartbeat(&mut watcher).await, 5);
+    let first = next_events(&mut watcher).await;
+    assert_eq!(first[0].seq, 6);
+    assert_eq!(next_events(&mut watcher).await[0].seq, 6 + first.len() as u64);
+}
+
+#[tokio::test]
 async fn a_backlog_arrives_in_small_updates_without_gaps_or_pauses() {
     let node = Node::start().await;
     let mut watcher = node.watch("").await;
