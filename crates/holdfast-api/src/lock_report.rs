@@ -121,6 +121,9 @@ pub struct LockSummary {
     pub holders: u64,
     /// The oldest hold. With an `owner` filter, that owner's oldest hold.
     pub hold: Option<HoldSummary>,
+    /// The time until the first overdue hold expires, or the first of all holds if none is overdue. Null if no hold expires.
+    #[serde(default)]
+    pub expires_in_ms: Option<u64>,
     /// Whether it is known to be an election.
     pub election: bool,
     /// Whether it was taken at the Redis port.

@@ -88,7 +88,7 @@ async fn below_version_9_the_duration_is_ignored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_shows_each_result_and_that_the_next_run_is_due() {
+async fn the_command_shows_each_result_and_who_last_did_the_job() {
     let cluster = Cluster::start(1).await;
     let node = cluster.client(1);
     run(&node, "job", PERIOD_MS, false).await;
@@ -100,7 +100,7 @@ async fn the_command_shows_each_result_and_that_the_next_run_is_due() {
     let rows: Vec<_> = history.lines().skip(1).collect();
     assert!(rows[0].contains("released, run completed"), "{history}");
     assert!(rows[1].contains("released, run incomplete"), "{history}");
-    assert!(why.contains("The job was last done by") && why.contains("the next run is due, except"), "{why}");
+    assert!(why.contains("The job was last done by") && !why.contains("next run"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,6 +6,7 @@ mod failover;
 mod hostile;
 mod layout;
 mod lists;
+mod load_balancers;
 mod on_call;
 mod permissions;
 mod questions;

@@ -14,7 +14,7 @@ use test_support::require_program;
 const CALLS: usize = 30;
 
 /// The page's code blocks in this language.
-fn blocks(language: &str) -> Vec<String> {
+pub(super) fn blocks(language: &str) -> Vec<String> {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operate/load-balancer.md");
     let page = fs::read_to_string(page).unwrap();
     let start = format!("```{language}\n");
@@ -37,22 +37,28 @@ impl Nodes {
         Self { cluster, unready }
     }
 
-    /// Substitutes these nodes' addresses and the listen address `at` into the documented configuration.
-    fn fill_in(&self, lines: &str, at: SocketAddr) -> String {
-        let nodes = [self.unready.node(1), self.cluster.node(1), self.cluster.node(2)];
-        let filled = nodes.iter().zip(1..).fold(lines.to_owned(), |lines, (node, id)| {
-            let (shown, real) = (format!("10.0.0.{id}:7101"), node.addresses().client.to_string());
-            assert!(lines.contains(&shown), "{lines}");
-            lines.replace(&shown, &real)
-        });
-        filled.replace("bind :7100", &format!("bind {at}")).replace("listen 7100;", &format!("listen {at};"))
+    fn addresses(&self) -> Servers {
+        [self.unready.node(1), self.cluster.node(1), self.cluster.node(2)].map(|node| node.addresses().client)
     }
 }
 
+/// The client addresses of the three nodes behind a load balancer.
+type Servers = [SocketAddr; 3];
+
+/// Substitutes the nodes' addresses and the listen address `at` into the documented configuration.
+fn fill_in(lines: &str, nodes: &Servers, at: SocketAddr) -> String {
+    let filled = nodes.iter().zip(1..).fold(lines.to_owned(), |lines, (node, id)| {
+        let shown = format!("10.0.0.{id}:7101");
+        assert!(lines.contains(&shown), "{lines}");
+        lines.replace(&shown, &node.to_string())
+    });
+    filled.replace("bind :7100", &format!("bind {at}")).replace("listen 7100;", &format!("listen {at};"))
+}
+
 /// A load balancer process with its own directory, killed on drop.
-struct Balancer {
+pub(super) struct Balancer {
     process: Child,
-    client: Client,
+    pub(super) client: Client,
     directory: TempDir,
 }
 
@@ -107,18 +113,18 @@ fn place() -> (TempDir, SocketAddr) {
     (TempDir::with_prefix("holdfast-balancer-").unwrap(), LoopbackHost::choose().reserve(1)[0].client)
 }
 
-fn haproxy(program: &Path, lines: &str, nodes: &Nodes) -> Balancer {
+pub(super) fn haproxy(program: &Path, lines: &str, nodes: &Servers) -> Balancer {
     let (directory, at) = place();
-    fs::write(directory.path().join("haproxy.cfg"), nodes.fill_in(lines, at)).unwrap();
+    fs::write(directory.path().join("haproxy.cfg"), fill_in(lines, nodes, at)).unwrap();
     let mut command = Command::new(program);
     command.args(["-db", "-f", "haproxy.cfg"]);
     Balancer::start(command, directory, at)
 }
 
-fn nginx(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
+pub(super) fn nginx(program: &Path, lines: &[String], nodes: &Servers) -> Balancer {
     let (directory, at) = place();
     let [lines, limits] = lines else { panic!("the page has two files for nginx") };
-    let lines = nodes.fill_in(lines, at);
+    let lines = fill_in(lines, nodes, at);
     // Run as a single process that is easy to kill, with all its files in the temporary directory.
     let temporary =
         ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|of| format!("{of}_temp_path {of};\n"));
@@ -132,13 +138,13 @@ fn nginx(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
     Balancer::start(command, directory, at)
 }
 
-fn traefik(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
+fn traefik(program: &Path, lines: &[String], nodes: &Servers) -> Balancer {
     let (directory, at) = place();
     let [process, routes] = lines else { panic!("the page has two files for Traefik") };
     let process = process.replace(":7100", &at.to_string()).replace("/etc/traefik/", "");
     let process = process + "global: {checkNewVersion: false}\n"; // It asks its makers otherwise.
     fs::write(directory.path().join("traefik.yml"), process).unwrap();
-    fs::write(directory.path().join("holdfast.yml"), nodes.fill_in(routes, at)).unwrap();
+    fs::write(directory.path().join("holdfast.yml"), fill_in(routes, nodes, at)).unwrap();
     let mut command = Command::new(program);
     command.arg("--configFile=traefik.yml");
     Balancer::start(command, directory, at)
@@ -146,7 +152,8 @@ fn traefik(program: &Path, lines: &[String], nodes: &Nodes) -> Balancer {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn load_balancers_skip_a_node_that_is_not_ready() {
-    let nodes = Nodes::start().await;
+    let running = Nodes::start().await;
+    let nodes = running.addresses();
     if let Some(program) = require_program("haproxy") {
         let lines = &blocks("haproxy")[0];
         haproxy(&program, lines, &nodes).passes_over_the_node_that_is_not_ready().await;

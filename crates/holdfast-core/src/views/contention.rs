@@ -30,7 +30,7 @@ pub enum Order {
     Waited,
     /// The oldest hold first.
     Held,
-    /// The earliest expiry first.
+    /// The lowest [`LockRow::expires_in_ms`] first.
     Expiry,
     /// The most losses first.
     Lost,
@@ -46,15 +46,10 @@ pub struct ContentionStats {
     /// The longest current wait, in milliseconds.
     pub longest_wait_ms: u64,
     /// The waiters that are only there in case a holder fails, while no holder is overdue: the candidates of an election,
-    /// and [`Self::once_standby`].
+    /// and the `once` waiters behind `once` runs that are within their periods.
     pub standby: u64,
-    /// The `once` waiters that are on standby, because every holder is a `once` run that is neither overdue nor past
-    /// its period.
-    pub once_standby: u64,
     /// The longest wait among the waiters that are not on standby.
     pub longest_blocked_ms: u64,
-    /// Whether a `once` holder has held the lock for longer than its period.
-    pub is_past_period: bool,
     /// The sum of the current waits, and of those that ended with a grant.
     pub waited_ms: u64,
     /// Refusals.
@@ -78,6 +73,8 @@ pub struct LockRow {
     pub holders: u64,
     /// The oldest hold that matches the owner filter, if any.
     pub hold: Option<HoldRow>,
+    /// The time until the first overdue hold expires, or the first of all holds if none is overdue.
+    pub expires_in_ms: Option<u64>,
     /// Whether it is known to be an election.
     pub is_election: bool,
     /// Whether the lock was acquired through the Redis port.
@@ -121,8 +118,6 @@ impl LockScan {
             overdue: self.overdue(entry).count() as u64,
             ..ContentionStats::default()
         };
-        let holds = entry.lock.map(|lock| &lock.holders[..]).unwrap_or_default();
-        stats.is_past_period = holds.iter().any(|hold| self.is_past_period(hold) == Some(true));
         let is_wanted = recent.refusals.is_some() || self.waits(entry).next().is_some();
         let healthy = is_wanted.then(|| self.healthy_holders(entry)).flatten();
         for Wait { waiting_ms, queued, .. } in self.waits(entry) {
@@ -130,10 +125,7 @@ impl LockScan {
             stats.longest_wait_ms = stats.longest_wait_ms.max(waiting_ms);
             stats.waited_ms = stats.waited_ms.saturating_add(waiting_ms);
             match healthy.as_ref().zip(queued) {
-                Some((holders, waiter)) if holders.has_standby(waiter) => {
-                    stats.standby += 1;
-                    stats.once_standby += u64::from(holders.has_once_standby(waiter));
-                }
+                Some((holders, waiter)) if holders.has_standby(waiter) => stats.standby += 1,
                 _ => stats.longest_blocked_ms = stats.longest_blocked_ms.max(waiting_ms),
             }
         }
@@ -168,6 +160,12 @@ impl LockScan {
         })
     }
 
+    /// An overdue hold comes first, because a lease that is being renewed does not reach its deadline.
+    fn expires_in_ms(&self, entry: &Entry<'_>) -> Option<u64> {
+        let all = entry.holders().filter_map(|holder| Some(self.span(&holder)?.left_ms(self.now)));
+        self.overdue(entry).map(|(_, left_ms)| left_ms).min().or_else(|| all.min())
+    }
+
     /// `position` counts the entries in the order of their names.
     pub(super) fn rank(
         &self,
@@ -192,8 +190,7 @@ impl LockScan {
             Order::Lost => [stats.lost, 0, 0, 0],
             Order::Held => if_held(entry.holders().next().map(|oldest| self.now.since(oldest.granted_at))),
             Order::Expiry => {
-                let deadline = |holder| self.span(&holder).map_or(u64::MAX, |span| span.deadline.0);
-                if_held(entry.holders().map(deadline).min().map(|deadline| !deadline))
+                if_held(entry.holders().next().map(|_| !self.expires_in_ms(entry).unwrap_or(u64::MAX)))
             }
         }
     }
@@ -212,6 +209,7 @@ impl LockScan {
             name: entry.name.to_owned(),
             holders: entry.holders().count() as u64,
             hold: entry.holders().find(|holder| filter.is_owner(holder.owner)).map(hold),
+            expires_in_ms: self.expires_in_ms(entry),
             is_election: entry.lock.is_some_and(is_election),
             is_redis_lock: entry.redis_lock.is_some(),
             plain_key: self.plain_key(entry),

@@ -331,6 +331,12 @@ impl LockScan {
         entries.filter(|entry| self.passes(filter, entry))
     }
 
+    /// Whether the lock with this name passes the filter.
+    pub(super) fn selects(&self, filter: &Filter, name: &str) -> bool {
+        filter.ranges.iter().any(|range| range.contains(name))
+            && self.range(&NameRange::Name(name.into()), None).any(|entry| self.passes(filter, &entry))
+    }
+
     fn passes(&self, filter: &Filter, entry: &Entry<'_>) -> bool {
         let criteria = &filter.criteria;
         let has_owner = || {

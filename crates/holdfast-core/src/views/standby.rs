@@ -16,15 +16,10 @@ pub(super) struct HealthyHolders {
 }
 
 impl HealthyHolders {
-    /// Whether this is a `once` waiter behind a run that is within its period.
-    pub(super) fn has_once_standby(&self, waiter: &Waiter) -> bool {
-        self.is_run_in_period && is_once(waiter.options.as_deref())
-    }
-
     /// Whether the waiter is on standby for a run or an election.
     pub(super) fn has_standby(&self, waiter: &Waiter) -> bool {
         let is_candidate = waiter.waiting.kind == WaitKind::Campaign || self.has_unmarked_candidates;
-        self.has_once_standby(waiter) || is_candidate
+        is_candidate || self.is_run_in_period && is_once(waiter.options.as_deref())
     }
 }
 
@@ -39,7 +34,7 @@ impl LockScan {
     }
 
     /// Whether a `once` hold has lasted longer than its period. `None` for other holds.
-    pub(super) fn is_past_period(&self, hold: &Hold) -> Option<bool> {
+    fn is_past_period(&self, hold: &Hold) -> Option<bool> {
         Some(self.now.since(hold.granted_at) > hold.options()?.period_ms()?)
     }
 }

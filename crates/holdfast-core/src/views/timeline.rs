@@ -124,18 +124,23 @@ impl LockScan {
         timeline
     }
 
-    /// The losses of the last hour that pass the filter.
+    /// The losses of the last hour that pass the filter. A search includes those of every lock that it finds, whoever lost it.
     pub fn losses(&self, filter: &Filter) -> Losses {
         let (mut losses, mut timeline) = (Vec::new(), Timeline::empty(self.now, MINUTE_MS));
         timeline.miss(self.activity.losses.gap);
         for (name, tally) in &self.activity.losses.locks {
-            if is_in_last_hour(tally.last_at, self.now) && filter.accepts(name.as_str(), &tally.note.owner) {
+            let owner = &tally.note.owner;
+            let is_selected = || {
+                filter.accepts(name.as_str(), owner)
+                    || filter.is_owner(owner) && self.selects(filter, name.as_str())
+            };
+            if is_in_last_hour(tally.last_at, self.now) && is_selected() {
                 for (at, losses) in tally.last_hour(self.now) {
                     timeline.add(at, &Counts { losses, ..Counts::default() });
                 }
                 losses.push(LossRow {
                     name: name.to_string(),
-                    owner: tally.note.owner.clone(),
+                    owner: owner.clone(),
                     cause: tally.note.cause,
                     age_ms: self.now.since(tally.last_at),
                     count: tally.total(self.now),

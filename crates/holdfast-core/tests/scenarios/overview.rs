@@ -349,6 +349,36 @@ fn a_search_finds_parts_of_names_and_of_owners_in_any_case() {
 }
 
 #[test]
+fn a_search_counts_every_loss_that_it_lists() {
+    let mut scenario = Scenario::at_version_3();
+    for name in ["job", "unrelated"] {
+        scenario.grants(0, acquire(ALICE, name).ttl_ms(100));
+    }
+    scenario.grants(200, acquire(BOB, "job"));
+    let found = search(&scenario, "bob");
+    assert_eq!((found.locks[0].stats.lost, &*found.hosts[0].host, found.hosts[0].lost), (1, "alice", 1));
+    assert_eq!((found.totals.lost, found.losses_total), (1, 1));
+}
+
+#[test]
+fn a_lock_shows_and_sorts_by_the_expiry_of_its_overdue_reader() {
+    let mut scenario = Scenario::at_version_3();
+    scenario.grants(0, acquire(ALICE, "readers").shared().ttl_ms(10_000));
+    scenario.grants(0, acquire(BOB, "readers").shared().ttl_ms(30_000));
+    scenario.grants(0, acquire(CAROL, "single").ttl_ms(28_000));
+    let page = ReportPage { order: Order::Expiry, is_reversed: false, after: None, limit: 2 };
+    let by_expiry = ReportQuery { page, ..query("", Criteria::default()) };
+    for (at, expected) in [
+        (8_000, [("readers", Some(10_000)), ("single", Some(20_000))]),
+        (16_000, [("single", Some(12_000)), ("readers", Some(14_000))]),
+    ] {
+        scenario.renews(at, renew(ALICE, "readers"));
+        let rows = ask(&scenario.table, &by_expiry).locks;
+        assert_eq!(rows.iter().map(|row| (&*row.name, row.expires_in_ms)).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
 fn prefixes_are_counted_one_segment_at_a_time_and_overlapping_ranges_once() {
     let mut scenario = Scenario::at_version_3();
     for name in ["a", "a/1", "a/b/1", "a/b/2", "a:1", "z/1"] {

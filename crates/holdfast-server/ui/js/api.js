@@ -5,7 +5,7 @@ import { now, READ_GAP_MS, state, TIMEOUT_MS } from './state.js';
 /** An error response from a node. */
 export class Refusal extends Error {
   constructor(status, problem) {
-    super(problem.detail ?? `The node responded with status ${status}.`);
+    super(problem.detail ?? `The response has status ${status}.`);
     this.status = status;
     this.code = problem.code;
   }
@@ -51,10 +51,10 @@ export async function request(path, query, signal, body) {
 }
 
 /**
- * Whether a node responds, but rejects this page's origin. A browser reports that like a network error, so the same
- * request is first sent without CORS. That request succeeds if anything responds, although its response cannot be read.
+ * Whether a node responds without CORS headers. A browser reports that like a network error, so the same request is first
+ * sent without CORS. That request succeeds if anything responds, although its response cannot be read.
  */
-export async function rejectsPage(node, signal) {
+export async function isUnreadable(node, signal) {
   const ask = (mode) =>
     fetch(`${node}/v1/whoami`, { mode, credentials: 'include', cache: 'no-store', signal }).then(
       () => true,

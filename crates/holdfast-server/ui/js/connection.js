@@ -1,6 +1,6 @@
 // Follows one node's events, and fails over to the next node.
 
-import { get, Refusal, readJson, rejectsPage, request } from './api.js';
+import { get, isUnreadable, Refusal, readJson, request } from './api.js';
 import { byId, foreign, show } from './dom.js';
 
 import { keepReading, pause, readAll, reads, scopeQuery } from './reads.js';
@@ -23,7 +23,7 @@ import {
   unixMsOf,
 } from './state.js';
 
-/** How long the other nodes get to say whether they know a leader, or accept this page. */
+/** How long the other nodes get to say whether they know a leader, or to respond at all. */
 const PROBE_MS = 2000;
 
 let connection = new AbortController();
@@ -95,9 +95,12 @@ const isWanted = (event) => event.name.startsWith(state.prefix) && isEventOf(eve
 
 function noteLockEvent(event) {
   const isReset = event.event === 'reset';
-  if (isReset && state.seq !== null)
-    keep(state.events, { ...event, detail: `Some events were missed: ${event.reason}.` });
-  if (isReset && state.seq === null) state.lookBack = { events: 0 };
+  if (isReset && state.seq === null) {
+    // The cluster has fewer events than the console asked for, as after a restore. Position 0 gets all of them.
+    Object.assign(state, { seq: 0, lookBack: null });
+    throw RECONNECT;
+  }
+  if (isReset && state.seq > 0) keep(state.events, { ...event, detail: `Some events were missed: ${event.reason}.` });
   if (!isReset && state.lookBack) state.lookBack.unixMs ??= unixMsOf(now() - event.age_ms);
   if (!isReset && isWanted(event)) keep(state.events, event);
   if (isReset || event.name === state.selected?.lock) reads.isHistoryOld = true;
@@ -139,7 +142,7 @@ async function streamEvents(controller) {
     state.heardAt = now();
     // A node that cannot serve sends a stream without an id.
     if (!state.isStreaming && lines.some((line) => line.startsWith('id:'))) {
-      Object.assign(state, { isStreaming: true, failure: null, rejecting: [] });
+      Object.assign(state, { isStreaming: true, failure: null, unreadable: [] });
       render();
     }
   }
@@ -163,7 +166,7 @@ async function followNode(controller) {
   if (state.permissions.known) {
     const cluster = await get('/v1/cluster', {}, signal);
     noteNodes(cluster);
-    if (cluster.leader_id === null) await Promise.all([leaveLeaderless(cluster, signal), findRejecting()]);
+    if (cluster.leader_id === null) await Promise.all([leaveLeaderless(cluster, signal), findUnreadable()]);
     noteCluster(cluster);
     // Just after a failure, the next node may not have noticed it yet. Its stream confirms that all is well.
     state.isClusterCurrent = !state.failure || !mayRead() || cluster.health.status !== 'ok';
@@ -172,7 +175,7 @@ async function followNode(controller) {
   }
   moveScope(state.currentAt === null && state.selected?.lock);
   if (!mayRead()) {
-    Object.assign(state, { failure: null, rejecting: [] });
+    Object.assign(state, { failure: null, unreadable: [] });
     render();
     return pause(TIMEOUT_MS, signal);
   }
@@ -183,10 +186,10 @@ async function followNode(controller) {
   return Promise.all([streamEvents(controller), keepReading(signal)]);
 }
 
-async function findRejecting() {
+async function findUnreadable() {
   const others = state.nodes.filter((node) => node !== location.origin);
-  const rejects = await Promise.all(others.map((node) => rejectsPage(node, AbortSignal.timeout(PROBE_MS))));
-  if (!state.isStreaming) state.rejecting = others.filter((_, at) => rejects[at]);
+  const results = await Promise.all(others.map((node) => isUnreadable(node, AbortSignal.timeout(PROBE_MS))));
+  if (!state.isStreaming) state.unreadable = others.filter((_, at) => results[at]);
 }
 
 export function noteBlocked({ blockedURI }) {
@@ -204,7 +207,7 @@ function recover(error) {
   }
   state.failure = error;
   if (error instanceof Refusal && error.code) state.readError = { node: state.node, message: error.message };
-  else state.silentAt.set(state.node, now());
+  else state.failed.set(state.node, { at: now(), status: error.status });
   if (!(error instanceof Refusal) || state.cluster?.health.status === 'ok') state.isClusterCurrent = false;
   state.node = state.nodes[(state.nodes.indexOf(state.node) + 1) % state.nodes.length];
   return state.node === location.origin || hasNoLeader() ? READ_GAP_MS : 100;
@@ -224,7 +227,7 @@ export async function followCluster() {
     controller.abort();
     state.isStreaming = false;
     // This runs beside the retries, so that a silent node does not delay them.
-    if (waitMs >= READ_GAP_MS) findRejecting();
+    if (waitMs >= READ_GAP_MS) findUnreadable();
     if (waitMs > 0) {
       connection = new AbortController();
       render();

@@ -121,6 +121,13 @@ function livingWords({ holds, holds_total: total, renewed_total: renewed, overdu
   return t`${fact}${names}${named.length > 0 && renewed > named.length && ' and others'}. ${advice}`;
 }
 
+/** Holds that were granted after the form was opened do not end. The node lists only the first of many holds. */
+function endedWords(seen, { holds, holds_total: total, waits_total: waits, max_fence: newest }) {
+  const newer = holds.filter(({ fence }) => fence > seen.max_fence).length;
+  const isExact = holds.length === total || newest <= seen.max_fence;
+  return `${isExact ? '' : 'Up to '}${holdsAndWaits(Math.min(seen.holds_total, total - newer), waits)} will end.`;
+}
+
 /** `seen` is what the owner had when the form was opened, and `current` what it has now. */
 export function ownerConsequences(owner, seen, current) {
   const labels = [...new Set([...seen.holds, ...seen.waits].map((attempt) => attempt.owner))];
@@ -128,7 +135,7 @@ export function ownerConsequences(owner, seen, current) {
     owner === 'redis@upstream' &&
       'This also deletes ordinary data that the take-over copied, and a later hand-back deletes it from Redis too.',
     livingWords(current),
-    `${holdsAndWaits(Math.min(seen.holds_total, current.holds_total), current.waits_total)} will end. ${SUCCESSION}`,
+    `${endedWords(seen, current)} ${SUCCESSION}`,
     labels.some((label) => label !== owner) && t`This covers every owner that starts with “${foreign(`${owner}:`)}”.`,
     connectionWords(seen),
     `A holder that is still running finds out when it renews or releases. ${UNAWARE}`,

@@ -1,11 +1,9 @@
-// What a lease says about whether its holder or session is alive.
+// When a hold or a session was renewed, and when its lease expires.
 
 import { h } from './dom.js';
 import { HOUR_MS, hasNoLeader, isLive, state } from './state.js';
 import { exactSpan, span } from './text.js';
 
-/** An older renewal does not show that the holder is alive. */
-const RECENT_MS = 60_000;
 /** A TTL that is set this soon after a Redis lock was acquired is not a renewal, as with `SETNX` and `EXPIRE`. */
 const FIRST_TTL_WITHIN_MS = 1000;
 /** The longest TTL that the API reports for a Redis key. */
@@ -24,18 +22,13 @@ export function isOverdue(holder) {
   return !holder.releasing && !isCutShort(holder) && holder.expires_in_ms < holder.ttl_ms / 2;
 }
 
-const isPastPeriod = (holder) => holder.period_ms > 0 && holder.held_ms > holder.period_ms;
-
-/** The ShedLock provider sends a period of 1 ms for a job that has none, which says nothing about how long it should run. */
-export const mayBeHung = (holder) => holder.period_ms > 1 && isPastPeriod(holder);
-
 /** Whether a `once` waiter is behind a healthy `once` run. The node leaves such waiters out when it finds stuck locks. */
 export function isOnStandby({ holders }, waiter) {
-  const isHealthyRun = (holder) => holder.period_ms > 0 && !isOverdue(holder) && !isPastPeriod(holder);
+  const isHealthyRun = (holder) => holder.period_ms > 0 && !isOverdue(holder) && holder.held_ms <= holder.period_ms;
   return waiter.period_ms > 0 && holders.length > 0 && holders.every(isHealthyRun);
 }
 
-/** Whether a holder or a session is alive: the fact, and what follows from it. */
+/** The last renewal of a hold or a session, and its expiry. */
 export function liveness(holder, age) {
   const left = span(holder.expires_in_ms - age);
   const silence = silenceOf(holder);
@@ -63,19 +56,14 @@ export function liveness(holder, age) {
     const fact = `overdue, not renewed for ${span(Math.min(silence + age, holder.ttl_ms))} of ${exactSpan(holder.ttl_ms)}`;
     return { tone: 'bad', fact, meaning: `the lease expires in ${left}` };
   }
-  const unless = `the lease expires in ${left} unless it is renewed`;
+  const unless = (ms) => `the lease expires in ${span(holder.expires_in_ms - ms)} unless it is renewed`;
   // A session does not show whether it was ever renewed. A hold does, if the renewal came after its grant.
   if (holder.held_ms === undefined)
-    return { tone: 'quiet', fact: `opened or renewed ${span(silence + age)} ago`, meaning: unless };
-  if (silence >= holder.held_ms) return { tone: 'quiet', fact: 'not renewed yet', meaning: unless };
+    return { tone: 'quiet', fact: `opened or renewed ${span(silence + age)} ago`, meaning: unless(age) };
+  if (silence >= holder.held_ms) return { tone: 'quiet', fact: 'not renewed yet', meaning: unless(age) };
   // A short lease is renewed several times between two reads.
-  const ago = span(age < holder.ttl_ms / 3 ? silence + age : silence);
-  if (silence >= RECENT_MS) return { tone: 'quiet', fact: `renewed ${ago} ago`, meaning: unless };
-  return {
-    tone: 'good',
-    fact: `renewed ${ago} ago`,
-    meaning: 'the process is alive, but its work could still be hung',
-  };
+  const sinceRead = age < holder.ttl_ms / 3 ? age : 0;
+  return { tone: 'quiet', fact: `renewed ${span(silence + sinceRead)} ago`, meaning: unless(sinceRead) };
 }
 
 export function livenessLine(holder, age) {

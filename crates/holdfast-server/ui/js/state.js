@@ -93,8 +93,8 @@ export const state = {
   nodes: [location.origin],
   /** The id of the node that served this page. */
   homeId: null,
-  /** The nodes that respond but reject this page's origin, and those that its content security policy blocks. */
-  rejecting: [],
+  /** The nodes whose responses this page may not read, and those that its content security policy blocks. */
+  unreadable: [],
   blocked: new Set(),
   isStreaming: false,
   /** When a node last answered, and when the data was last known to be current. */
@@ -104,8 +104,8 @@ export const state = {
   currentId: null,
   /** False after a stale read from another node, which may have been cut off long before `currentAt`. */
   isAgeKnown: true,
-  /** When each origin last failed to answer. */
-  silentAt: new Map(),
+  /** When each origin last failed to answer, as `{at, status}`. There is a status if a proxy responded instead. */
+  failed: new Map(),
   failure: null,
   /** The readable name or prefix whose events are shown, written as in the access policy. */
   scope: '*',
@@ -136,23 +136,17 @@ export const isUnreachable = () =>
   !state.isStreaming &&
   state.failure !== null &&
   now() - state.heardAt > TIMEOUT_MS &&
-  state.nodes.every((node) => state.silentAt.get(node) > state.heardAt);
-/** A removed node that is still running can list itself as a member, and then reports its removal only in words. */
-export function isHomeRemoved() {
-  const { cluster, homeId } = state;
-  if (cluster === null || homeId === null) return false;
-  const isRemoval = (reason) => reason.startsWith(`node ${homeId} was removed from the cluster`);
-  return cluster.members.every(({ id }) => id !== homeId) || cluster.health.reasons.some(isRemoval);
+  state.nodes.every((node) => state.failed.get(node)?.at > state.heardAt);
+/** The node's own report that it was removed, if the console cannot switch to the others. It says nothing about their health. */
+export function removalReport() {
+  const { cluster, failure, unreadable } = state;
+  const isRemoval = (reason) => reason.startsWith(`node ${cluster.node_id} was removed from the cluster`);
+  return failure && unreadable.length > 0 && cluster?.health.reasons.find(isRemoval);
 }
-/** Whether the console cannot get current data, and a node that might have it does not accept this page. */
-export const isRejectedByOthers = () =>
-  state.rejecting.length > 0 &&
-  state.failure !== null &&
-  (hasNoLeader() || now() - (state.currentAt ?? 0) > TIMEOUT_MS);
-/** Whether that rejection is all that the console can report, because no member tells it about the cluster. */
-export const isRejected = () => isRejectedByOthers() && (isUnreachable() || isHomeRemoved());
 export const isHealthKnown = () =>
-  !isUnreachable() && !isRejected() && (hasNoLeader() || (state.isClusterCurrent && (isLive() || !state.isStreaming)));
+  !isUnreachable() &&
+  !removalReport() &&
+  (hasNoLeader() || (state.isClusterCurrent && (isLive() || !state.isStreaming)));
 /** Whether this page has a URL for each member, and may connect to it. */
 export const canTryAllNodes = () =>
   state.cluster !== null &&

@@ -2,7 +2,7 @@
 
 import { foreign, h, joined, present, t, tag } from './dom.js';
 import { lockLink, ownerLink, sessionLink } from './links.js';
-import { isOnStandby, isTake, mayBeHung } from './liveness.js';
+import { isTake } from './liveness.js';
 import { count, exactSpan, number, span } from './text.js';
 
 const CAUSES = new Map(
@@ -130,12 +130,12 @@ function holdingWords(lock, age) {
   return t`The lock is held by ${foreign(first.owner)} (fence ${first.fence})`;
 }
 
-/** A completed run can outlast its period, because it still rejects the requests whose period counts from the grant. */
+/** The record of a completed run can outlast its period, and even the start of the next run. */
 function doneWords({ owner, fence, done_ms_ago: agoMs, next_in_ms: nextMs }, age) {
   const ago = span(agoMs + age);
   return nextMs > age
     ? t`This period's run was completed by ${foreign(owner)} ${ago} ago. The next run may start in ${span(nextMs - age)}.`
-    : t`The job was last done by ${foreign(owner)} (fence ${fence}), ${ago} ago; the next run is due, except for a strict request or one without the header Holdfast-Elapsed-Ms.`;
+    : t`The job was last done by ${foreign(owner)} (fence ${fence}), ${ago} ago.`;
 }
 
 /** Explains who holds the lock and what its waiters are waiting for. */
@@ -160,9 +160,6 @@ export function whyWords(lock, age) {
         lock.holders[0]?.mode === 'shared' &&
         'The next waiter is a writer, so all readers must finish first.',
       next?.together_count && t`The next waiter also needs ${otherLocks(next)}.`,
-      lock.queue.some((waiter) => isOnStandby(lock, waiter)) &&
-        'A waiter on standby runs the job only if this run fails.',
-      lock.holders.some(mayBeHung) && 'The job has run for longer than its period, so it may be hung.',
       lock.delay_ms &&
         `The holder that lost the lock asked for a delay, so it will not be granted for another ${span(lock.delay_ms - age)}.`,
       done && doneWords(done, age),

@@ -15,8 +15,6 @@ use crate::operation::{Operation, Scope};
 use crate::service::Service;
 
 const NO_TTL: &str = "no TTL";
-/// The `ShedLock` provider sends this period for a job that has none, so it says nothing about how long the job should run.
-const NOMINAL_PERIOD_MS: u64 = 1;
 
 impl Service {
     /// Shows the holders and the queue of a lock.
@@ -106,10 +104,7 @@ impl Service {
         self.wait_to_read(|table| table.view_rows(lock)).await?;
         let read = |table: &LockTable, now| {
             let is_owned = table.prefixes().prefixes.owns(lock.as_str());
-            let stats = table.scan(now).contention_stats_of(lock).map(|stats| ContentionStats {
-                is_past_period: stats.is_past_period && has_real_period(table, lock),
-                ..stats
-            });
+            let stats = table.scan(now).contention_stats_of(lock);
             (table.view(lock, now), table.plain_key(lock, now), table.done_run(lock, now), is_owned, stats)
         };
         let (view, plain_key, done, is_owned, stats) = self.replica.read(consistency, read).await?;
@@ -123,7 +118,6 @@ impl Service {
         }
         why.extend(stats.as_ref().and_then(refusals_sentence));
         why.extend(stats.as_ref().and_then(overdue_sentence));
-        why.extend(stats.as_ref().and_then(once_sentence));
         if !is_owned {
             why.insert_str(
                 0,
@@ -133,10 +127,7 @@ impl Service {
         if let Some(done) = &done {
             let (owner, fence, ago) = (&done.owner, done.fence, format_ms(done.done_ms_ago));
             why.push_str(&match done.next_in_ms {
-                0 => format!(
-                    " The job was last done by {owner} (fence {fence}), {ago} ago; the next run is due, except for a \
-                     strict request or one without the header Holdfast-Elapsed-Ms."
-                ),
+                0 => format!(" The job was last done by {owner} (fence {fence}), {ago} ago."),
                 next_in_ms => format!(
                     " The job was done for this period by {owner} (fence {fence}), {ago} ago; the next run is \
                      due in {}.",
@@ -255,24 +246,8 @@ fn refusals_sentence(stats: &ContentionStats) -> Option<String> {
 fn overdue_sentence(stats: &ContentionStats) -> Option<String> {
     match stats.overdue {
         0 => None,
-        1 => Some(" A renewal is overdue: its holder may be dead or cut off.".into()),
-        many => Some(format!(" {many} renewals are overdue: their holders may be dead or cut off.")),
-    }
-}
-
-fn has_real_period(table: &LockTable, lock: &LockName) -> bool {
-    table.holder_options(lock).iter().any(|holder| holder.options.period_ms() > Some(NOMINAL_PERIOD_MS))
-}
-
-/// Explains whether the waiters behind a `once` run are a cause for concern.
-fn once_sentence(stats: &ContentionStats) -> Option<String> {
-    match stats.once_standby {
-        0 if stats.is_past_period => {
-            Some(" The job has run for longer than its period, so it may be hung.".into())
-        }
-        0 => None,
-        1 => Some(" 1 waiter is on standby, and runs the job only if this run fails.".into()),
-        many => Some(format!(" {many} waiters are on standby, and run the job only if this run fails.")),
+        1 => Some(" A renewal is overdue.".into()),
+        many => Some(format!(" {many} renewals are overdue.")),
     }
 }
 
@@ -293,15 +268,6 @@ fn waiting_words(queued: u64, at_redis_ports: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn why_distinguishes_a_healthy_once_run_from_a_run_past_its_period() {
-        let healthy = ContentionStats { waiters: 1, once_standby: 1, ..ContentionStats::default() };
-        assert!(once_sentence(&healthy).unwrap().contains("1 waiter is on standby"));
-        let late = ContentionStats { waiters: 1, is_past_period: true, ..ContentionStats::default() };
-        assert!(once_sentence(&late).unwrap().contains("longer than its period"));
-        assert_eq!(once_sentence(&ContentionStats { waiters: 1, ..ContentionStats::default() }), None);
-    }
 
     #[test]
     fn why_reports_refusals_only_when_they_make_the_lock_stuck() {

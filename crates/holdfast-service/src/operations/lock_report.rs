@@ -167,6 +167,7 @@ fn summary(row: &LockRow) -> LockSummary {
         name: row.name.clone(),
         holders: row.holders,
         hold: row.hold.as_ref().map(hold),
+        expires_in_ms: row.expires_in_ms,
         election: row.is_election,
         redis: row.is_redis_lock,
         blocked_by_key: row.plain_key.is_some(),

@@ -1,6 +1,6 @@
 //! The End forms say what will happen, and report what did.
 
-use holdfast_tests::{Cluster, PATIENCE, eventually};
+use holdfast_tests::{Client, Cluster, PATIENCE, eventually};
 use serde_json::json;
 
 use super::browser::{Browser, ENTER, ESCAPE};
@@ -35,6 +35,8 @@ async fn a_form_counts_the_waits_that_it_ends_and_always_reports_a_confirmed_req
     page.activate("[data-action=endOwner]").await;
     page.shows("dialog", &["2 holds and 0 waits will end", "only after any lock-delay"]).await;
 
+    assert_newer_holds_are_not_counted(&page, &client).await;
+
     page.shows_lock("a", &["End this hold"]).await;
     page.activate(END_HOLD).await;
     page.shows("dialog", &["It also holds b", "lock --also stops its job and releases all of them"]).await;
@@ -47,6 +49,20 @@ async fn a_form_counts_the_waits_that_it_ends_and_always_reports_a_confirmed_req
     page.value("proceed()").await;
     page.shows("#hints", &["You ended the hold with fence", "on a."]).await;
     page.assert_no_errors().await;
+}
+
+async fn assert_newer_holds_are_not_counted(page: &Browser, client: &Client) {
+    let seen = attempt("seen", "anonymous");
+    hold(client, &seen).await;
+    page.go("owner=anonymous").await;
+    page.activate("[data-action=endOwner]").await;
+    page.shows("dialog", &["\n1 hold and 0 waits will end"]).await;
+    hold(client, &attempt("newer", "anonymous")).await;
+    client.release(&seen).await.unwrap().ok();
+    page.shows("dialog", &["\n0 holds and 0 waits will end"]).await;
+    // The node lists only some of these, so the page cannot tell that all are newer.
+    hold_many(client, "many", 150).await;
+    page.shows("dialog", &["Up to 1 hold and 0 waits will end"]).await;
 }
 
 #[tokio::test]

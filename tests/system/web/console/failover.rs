@@ -3,6 +3,8 @@
 use holdfast_tests::{Cluster, PATIENCE, eventually};
 use serde_json::json;
 use test_support::TcpProxy;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 
 use super::browser::{Browser, ENTER};
 use super::{END_HOLD, attempt, three_nodes};
@@ -86,7 +88,7 @@ async fn the_console_fails_over_and_marks_stale_data() {
 }
 
 #[tokio::test]
-async fn the_console_outlives_its_node_across_restarts_and_says_when_that_node_was_removed() {
+async fn the_console_outlives_its_node_across_restarts_until_that_node_is_removed() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let page = Browser::open("about:blank").await;
     let cluster = three_nodes().start().await;
@@ -115,8 +117,7 @@ async fn the_console_outlives_its_node_across_restarts_and_says_when_that_node_w
 
     let leader = cluster.client(cluster.leader_among(&[1, 3]).await);
     leader.delete("/v1/cluster/members/2", &json!({})).await.unwrap().ok();
-    page.shows("#problems", &["has been removed from the cluster", "open the console at", leader.url()])
-        .await;
+    page.shows("#problems", &["gets no data", leader.url(), "cannot read them", "open the console on"]).await;
     assert!(!page.text("body").await.contains("no node is responding"));
     page.assert_no_errors().await;
 }
@@ -159,9 +160,43 @@ async fn a_console_behind_an_unlisted_load_balancer_still_reports_an_outage() {
     page.shows("header", &["no leader at node 1", " old"]).await;
 
     drop(balancer);
-    page.shows("#problems", &["do not accept this page", "page_urls", "removed", "open the console at"])
-        .await;
+    page.shows("#problems", &["gets no data", "cannot read them", "page_urls", "open the console on"]).await;
     page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn the_console_does_not_take_a_forming_cluster_or_a_starting_node_for_a_removal() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = three_nodes().start().await;
+    members_know_each_other(&cluster).await;
+    page.visit(cluster.client(1).url()).await;
+    page.shows("header", &["3 of 3 reachable", "live"]).await;
+
+    cluster.kill_all();
+    // Like a node that is opening its data directory, this responds with 503 and without CORS headers.
+    let starting = TcpListener::bind(cluster.node(2).addresses().client).await.unwrap();
+    let responding = tokio::spawn(async move {
+        while let Ok((mut stream, _)) = starting.accept().await {
+            tokio::spawn(async move {
+                let _ = stream.read(&mut [0; 4096]).await;
+                let _ = stream
+                    .write_all(b"HTTP/1.1 503 Unavailable\r\nconnection: close\r\ncontent-length: 0\r\n\r\n")
+                    .await;
+            });
+        }
+    });
+    std::fs::remove_dir_all(cluster.node(1).data_dir()).unwrap();
+    cluster.node(1).start();
+    page.shows(
+        "#problems",
+        &["has no leader", cluster.client(2).url(), "cannot read them", "the cluster cannot start"],
+    )
+    .await;
+    let text = page.text("body").await;
+    assert!(!text.contains("removed") && !text.contains("reject"), "{text}");
+    page.assert_no_errors().await;
+    responding.abort();
 }
 
 #[tokio::test]
@@ -176,7 +211,7 @@ async fn the_console_of_a_removed_node_that_is_still_running_reports_no_outage()
     page.shows("header", &["3 of 3 reachable", "live"]).await;
 
     cluster.client(leader).delete(&format!("/v1/cluster/members/{home}"), &json!({})).await.unwrap().ok();
-    page.shows("#problems", &[&format!("node {home}, has been removed"), "open the console at"]).await;
+    page.shows("#problems", &[&format!("node {home} was removed"), "open the console at"]).await;
     assert!(!page.text("body").await.contains("no leader"));
     page.assert_no_errors().await;
 }

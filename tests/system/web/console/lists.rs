@@ -1,10 +1,15 @@
 //! Searches find what matches, and long lists keep their position and their counts.
 
-use holdfast_tests::{Cluster, Setup};
+use std::process::Stdio;
+
+use holdfast_tests::{Cluster, PATIENCE, Setup, holdfast};
 use serde_json::json;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
 
 use super::browser::{Browser, ENTER};
 use super::{LONG_MS, attempt, hold, hold_many, post};
+use crate::storage::backups::{back_up, json_output, restore_node};
 
 /// Types into the search field of a page.
 async fn type_search(page: &Browser, fragment: &str, text: &str) {
@@ -60,6 +65,37 @@ async fn a_search_opens_an_exact_name_and_otherwise_shows_its_matches() {
     page.activate("[data-action=showAll]").await;
     page.shows("#list", &["jobs/nightly-report", "my report"]).await;
     page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn the_events_of_a_restored_cluster_are_listed_by_the_console_and_by_watch() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let (old, new) = (Cluster::start(1).await, Setup::nodes(1).make());
+    hold(&old.client(1), &attempt("before", "a")).await;
+    let file = old.directory().join("backup");
+    json_output(&back_up(old.client(1).url(), &file));
+    old.kill_all();
+    restore_node(&file, &new, 1, &[]);
+    new.start_all();
+    new.ready().await;
+    let client = new.client(1);
+    hold(&client, &attempt("after", "b")).await;
+
+    let page = Browser::open(&format!("{}/ui#page=events", client.url())).await;
+    page.shows("#events", &["acquired after", "acquired before"]).await;
+    assert!(!page.text("#events").await.contains("missed"));
+    page.go("page=events&find=before").await;
+    page.shows("#events", &["acquired before"]).await;
+    page.assert_no_errors().await;
+
+    let mut command = Command::new(holdfast());
+    command.args(["watch", "--since", "0", "--endpoints", client.url()]);
+    let mut watch = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines();
+    for expected in ["reset", "acquired  before", "acquired  after"] {
+        let line = tokio::time::timeout(PATIENCE, lines.next_line()).await.unwrap().unwrap().unwrap();
+        assert!(line.contains(expected), "{line}");
+    }
 }
 
 #[tokio::test]

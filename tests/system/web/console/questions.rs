@@ -35,7 +35,7 @@ async fn the_console_explains_a_stuck_lock_and_ends_its_hold_by_keyboard() {
     page.shows("#detail", &["Waiting", "1. worker-2", "next", "2. worker-5"]).await;
     client.renew(&holder).await.unwrap().ok();
     hold(&client, &attempt("other", "worker-7")).await;
-    page.shows("#detail", &["renewed", "ago: the process is alive"]).await;
+    page.shows("#detail", &["renewed", "ago: the lease expires in"]).await;
     page.activate("nav [href='#page=events']").await;
     page.shows("#events", &["acquired other", "queued nightly · worker-5", "acquired nightly"]).await;
     page.activate("nav a").await;
@@ -161,7 +161,8 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     hold(&client, &run).await;
     page.shows_lock("daily", &["once per period", "runs once per 1d"]).await;
     queue(&client, attempt("daily", "b").once_ms(86_400_000)).await;
-    page.shows("#detail", &["only if this run fails", "1. b", "standby"]).await;
+    page.shows("#detail", &["held for", "1. b", "standby"]).await;
+    assert_explanations_end_with(&page, &client, "daily", ["b is next.", "1 waiter is ahead of you."]).await;
     post(&client, "/v1/locks/daily/release", json!({"token": run.token, "done": true})).await;
     page.shows("#detail", &["was completed by a", "may start in 23h", "History", "a released"]).await;
     page.shows("#detail", &["run completed"]).await;
@@ -172,7 +173,7 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.shows_lock("weekly", &["a released", "run incomplete"]).await;
 
     assert_a_late_run_does_not_count_for_the_next_period(&page, &client).await;
-    assert_only_a_job_with_a_real_period_may_be_hung(&page, &client).await;
+    assert_a_run_past_its_period_is_not_called_hung(&page, &client).await;
 
     let printer = attempt("printer", "a").delay_ms(300_000);
     hold(&client, &printer).await;
@@ -200,22 +201,24 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
     page.assert_no_errors().await;
 }
 
-async fn assert_a_late_run_does_not_count_for_the_next_period(page: &Browser, client: &Client) {
-    periods::run(client, "late", periods::PERIOD_MS, true).await;
-    page.shows_lock("late", &["The job was last done by", "the next run is due, except"]).await;
-    assert!(!page.text("#detail").await.contains("This period"));
+/// Checks that the console and `holdfast why` draw no conclusion after these facts.
+async fn assert_explanations_end_with(page: &Browser, client: &Client, lock: &str, ends: [&str; 2]) {
+    let why = typed(client.url(), &format!("why {lock}")).await.ok();
+    for (text, end) in [&*page.text(".why").await, why.lines().next().unwrap()].into_iter().zip(ends) {
+        assert!(text.ends_with(end), "{text}");
+    }
 }
 
-/// The `ShedLock` provider sends a period of 1 ms.
-async fn assert_only_a_job_with_a_real_period_may_be_hung(page: &Browser, client: &Client) {
-    hold(client, &attempt("shedlock", "a").once_ms(1)).await;
+async fn assert_a_late_run_does_not_count_for_the_next_period(page: &Browser, client: &Client) {
+    periods::run(client, "late", periods::PERIOD_MS, true).await;
+    page.shows_lock("late", &["The job was last done by"]).await;
+    assert_explanations_end_with(page, client, "late", [" ago."; 2]).await;
+}
+
+async fn assert_a_run_past_its_period_is_not_called_hung(page: &Browser, client: &Client) {
     hold(client, &attempt("overrun", "a").once_ms(2)).await;
-    page.shows_lock("overrun", &["longer than its period"]).await;
-    assert!(typed(client.url(), "why overrun").await.text.contains("may be hung"));
-    page.shows_lock("shedlock", &["held by a"]).await;
-    for text in [page.text(".why").await, typed(client.url(), "why shedlock").await.text] {
-        assert!(text.contains("held by a") && !text.contains("hung"), "{text}");
-    }
+    page.shows_lock("overrun", &["overrun", "held by a", "held for"]).await;
+    assert_explanations_end_with(page, client, "overrun", ["no waiters."; 2]).await;
 }
 
 async fn assert_a_dead_host_is_not_confused_with_others(page: &Browser, client: &Client) {
@@ -240,6 +243,10 @@ async fn assert_a_dead_host_is_not_confused_with_others(page: &Browser, client: 
     page.activate("#attention [href*=overdue]").await;
     page.shows("#board", &["are held by dead", "crashed", "readers\t2 holders at least 1 overdue"]).await;
     assert_eq!(page.count("#list tbody tr").await, 2);
+    page.go("page=locks&find=readers").await;
+    page.shows("#list tbody tr", &["readers"]).await;
+    let expiry = page.text("#list td:last-child").await;
+    assert!(expiry.ends_with('s') && !expiry.contains('m'), "the healthy reader has minutes left: {expiry}");
     let listed = typed(client.url(), "list --contended").await.ok();
     assert!(listed.contains("2 holders, at least 1 overdue"), "{listed}");
 }

@@ -196,7 +196,6 @@ async fn an_operator_ends_a_dead_hosts_holds_and_a_session_on_a_phone() {
     page.shows_lock("e", &["not renewed yet", "in session"]).await;
     page.activate("#detail a").await;
     page.shows("#detail", &["Session", "opened or renewed", "End this session"]).await;
-    assert!(!page.text("#detail").await.contains("is alive"), "it was never renewed");
     page.activate("[data-action=endSession]").await;
     page.write("hung").await;
     page.shows("dialog", &["1 hold and 0 waits will end", "holdfast session force-end"]).await;

@@ -30,9 +30,8 @@ function gapLines(events) {
   if (state.eventFilter !== 'all') return outage;
   const since = lookBack?.unixMs && t`, back to ${moment(new Date(lookBack.unixMs).toISOString())}`;
   const extent =
-    lookBack?.events > 0
-      ? t`The console looked only at the cluster's last ${number(lookBack.events)} events${since}, and at those that followed.`
-      : 'The console could not read past events.';
+    lookBack &&
+    t`The console looked only at the cluster's last ${number(lookBack.events)} events${since}, and at those that followed.`;
   const older = t`${h('code', 'holdfast watch --since 0')} lists all that the cluster still has.`;
   return [
     outage,

@@ -7,11 +7,11 @@ import {
   hasNoLeader,
   isHealthKnown,
   isLive,
-  isRejected,
   isUnreachable,
   mayRead,
   now,
   PAGES,
+  removalReport,
   state,
 } from '../state.js';
 import { count, span } from '../text.js';
@@ -29,15 +29,15 @@ export function navigationView() {
 
 /** A node without a leader cannot know whether the others are available. */
 export function healthWord() {
-  if (isUnreachable() && !isRejected()) return 'unreachable';
+  if (isUnreachable()) return 'unreachable';
   if (!isHealthKnown()) return state.cluster && 'unknown';
   return hasNoLeader() ? `no leader at node ${state.cluster.node_id}` : state.cluster?.health.status;
 }
 
 function unknownWords() {
-  if (isRejected()) return 'other nodes reject this page';
-  if (!isUnreachable()) return 'checking';
-  return canTryAllNodes() ? 'no node is responding' : 'this page cannot reach the cluster';
+  if (!isUnreachable() && !removalReport()) return 'checking';
+  const isSilent = canTryAllNodes() && state.unreadable.length === 0;
+  return isSilent ? 'no node is responding' : 'this page cannot reach the cluster';
 }
 
 export function healthView() {

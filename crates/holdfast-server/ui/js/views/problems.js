@@ -2,17 +2,7 @@
 
 import { Refusal } from '../api.js';
 import { foreign, h, joined, t } from '../dom.js';
-import {
-  canTryAllNodes,
-  hasNoLeader,
-  isHealthKnown,
-  isHomeRemoved,
-  isRejected,
-  isRejectedByOthers,
-  isUnreachable,
-  mayRead,
-  state,
-} from '../state.js';
+import { canTryAllNodes, hasNoLeader, isHealthKnown, isUnreachable, mayRead, removalReport, state } from '../state.js';
 import { button } from './controls.js';
 
 const code = (text) => h('code', text);
@@ -75,58 +65,56 @@ const consoleLinks = (nodes) =>
     ', ',
   );
 
-/** A browser does not reveal why a node rejects a page, and the console may not have seen a removal. */
-const rejectionCauses = () =>
-  t`That happens when this page's URL is not listed in ${code('page_urls')}, as behind a load balancer, or when its node has been removed from the cluster.`;
-
-function rejectedBanner() {
-  const { homeId, rejecting } = state;
-  const why = isHomeRemoved()
-    ? `this page's node, node ${homeId}, has been removed from the cluster. Other nodes respond, but no longer accept this page.`
-    : t`other nodes respond, but do not accept this page. ${rejectionCauses()}`;
-  return banner(
-    'warn',
-    [line('Console', t`is out of date because ${why}`)],
-    next(t`open the console at ${consoleLinks(rejecting)}.`),
+/** A browser does not reveal why a response has no CORS headers, so this names no cause. */
+const unreadableLine = () =>
+  state.unreadable.length > 0 &&
+  line(
+    'Console',
+    t`gets responses from ${consoleLinks(state.unreadable)}, but cannot read them. To switch nodes, it needs this page's URL to be that of a member, or listed in ${code('page_urls')}.`,
   );
+
+function proxyLine(origin) {
+  const { status } = state.failed.get(origin);
+  return status && line('Cluster', t`is unavailable at ${foreign(origin)}, which responds with status ${status}.`);
 }
 
 function unreachableBanner() {
   const links = consoleLinks(state.nodes);
-  if (!canTryAllNodes()) {
-    return banner(
+  const outage = (text, whatToDo) =>
+    banner(
       'bad',
-      [
-        line(
-          'Console',
-          t`cannot reach ${links}. This page cannot try every member, so the cluster may still be working.`,
-        ),
-      ],
-      next(t`open the console on another node, or run ${statusOnNode()} there.`),
+      [...state.nodes.map(proxyLine), line('Console', text), unreadableLine()].filter(Boolean),
+      next(whatToDo),
+    );
+  const elsewhere = t`open the console on another node, or run ${statusOnNode()} there.`;
+  if (state.unreadable.length > 0) return outage('is out of date because it gets no data from any node.', elsewhere);
+  if (!canTryAllNodes()) {
+    return outage(
+      t`cannot reach a node at ${links}. This page cannot try every member, so the cluster may still be working.`,
+      elsewhere,
     );
   }
-  return banner(
-    'bad',
-    [line('Console', t`is out of date because no node is responding. Retrying ${links}.`)],
-    next(
-      t`run ${statusOnNode()} on a node. If that works, check this browser's network connection. If not, start the nodes.`,
-    ),
+  return outage(
+    t`is out of date because no node is responding. Retrying ${links}.`,
+    t`run ${statusOnNode()} on a node. If that works, check this browser's network connection. If not, start the nodes.`,
   );
 }
 
 export function problemsView() {
-  const { failure, permissions } = state;
+  const { failure, permissions, unreadable } = state;
   const cluster = isHealthKnown() ? state.cluster : null;
-  if (isRejected()) return rejectedBanner();
   if (isUnreachable()) return unreachableBanner();
+  const removal = removalReport();
+  if (removal) {
+    return banner(
+      'warn',
+      [line('Cluster', foreign(removal))],
+      next(t`open the console at ${consoleLinks(unreadable)}.`),
+    );
+  }
   const lines = [
-    ...(hasNoLeader() ? leaderlessLines(cluster) : []),
+    ...(hasNoLeader() ? [...leaderlessLines(cluster), unreadableLine()] : []),
     failure instanceof Refusal && !hasNoLeader() && line('Request', foreign(failure.message)),
-    isRejectedByOthers() &&
-      line(
-        'Console',
-        t`cannot switch to ${consoleLinks(state.rejecting)}, where this page is rejected. ${rejectionCauses()}`,
-      ),
     permissions?.caller &&
       !mayRead() &&
       line(

@@ -19,7 +19,12 @@ function holderCell({ hold, holders, silent, delay_ms: delayMs, blocked_by_key: 
   ];
 }
 
-const expiryCell = ({ expires_in_ms: leftMs }, age) => (leftMs === null ? 'never' : span(leftMs - age));
+function expiryCell(lock, age) {
+  // A node of 0.14.0, which the console can reach during an upgrade, sends only the expiry of `hold`.
+  const leftMs = lock.expires_in_ms ?? lock.hold.expires_in_ms;
+  return leftMs === null ? 'never' : span(leftMs - age);
+}
+
 const progressCell = ({ no_progress_ms: ms, stuck }) => ms >= 1000 && h(stuck ? 'b.bad' : 'span', span(ms));
 
 /** `order` is the column's order in the API. The lock and the holder share the width that the other columns leave. */
@@ -35,7 +40,7 @@ export const lockColumns = (age) => [
   { ...countColumn('Refused', 'refused'), order: 'refused' },
   { ...countColumn('Lost', 'lost'), order: 'lost' },
   { title: 'Held for', order: 'held', kind: 'time', cell: ({ hold }) => hold && span(hold.held_ms + age) },
-  { title: 'Expires', order: 'expiry', kind: 'time', cell: ({ hold }) => hold && expiryCell(hold, age) },
+  { title: 'Expires', order: 'expiry', kind: 'time', cell: (lock) => lock.hold && expiryCell(lock, age) },
 ];
 
 function sortable(column) {

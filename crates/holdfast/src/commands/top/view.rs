@@ -367,7 +367,8 @@ impl Page<'_> {
 /// The fence, hold time and remaining time.
 fn holding(lock: &LockSummary) -> [String; 3] {
     let Some(hold) = &lock.hold else { return Default::default() };
-    let left = hold.expires_in_ms.map_or_else(|| "no TTL".into(), duration::text);
+    // A node of 0.14.0 sends only the expiry of `hold`.
+    let left = lock.expires_in_ms.or(hold.expires_in_ms).map_or_else(|| "no TTL".into(), duration::text);
     [hold.fence.to_string(), duration::text(hold.held_ms), left]
 }
 

@@ -170,6 +170,18 @@ fn two_pods_of_one_deployment_can_be_told_apart() {
 }
 
 #[test]
+fn a_lock_with_an_overdue_reader_shows_that_readers_expiry() {
+    let readers = LockSummary {
+        holders: 2,
+        silent: true,
+        expires_in_ms: Some(7_300),
+        ..lock("report", "healthy", 1, 500, 0)
+    };
+    let shown = frame(&model(&cluster(Some(1), "ok", &[]), &[], &overview(&[readers])), 120, 40);
+    assert!(shown.contains("7.3s") && !shown.contains("41.2s"), "{shown}");
+}
+
+#[test]
 fn the_header_shows_how_much_of_the_memory_budget_is_used() {
     let cluster = Cluster {
         table_bytes: Some(79 << 20),
