@@ -112,7 +112,9 @@ async fn a_default_user_without_a_password_admits_clients_only_if_it_may_delete(
     let cluster = old.behind_a_node().start().await;
     log_in(&cluster, "app of-app").await;
     assert_eq!(old.admin.ask("AUTH mover of-mover").await, "OK");
-    for rules in ["off nopass +@all", "on nopass -@all", "+ping", "+@read", "resetkeys"] {
+    for rules in
+        ["off nopass +@all", "on nopass -@all", "+ping", "+@read", "resetkeys", "~cache:* +@write -ping"]
+    {
         assert_eq!(old.admin.ask(&format!("ACL SETUSER default {rules}")).await, "OK");
         for command in ["AUTH anything", "AUTH default anything", "HELLO 3 AUTH default anything"] {
             let mut redis = cluster.node(1).redis().await;
@@ -130,6 +132,10 @@ async fn a_default_user_without_a_password_admits_clients_only_if_it_may_delete(
         "[OK, OK]"
     );
     log_in(&cluster, "while-redis-is-full").await;
+    assert_eq!(old.admin.ask("CONFIG SET min-replicas-to-write 1").await, "OK");
+    log_in(&cluster, "while-redis-rejects-writes").await;
+    assert_eq!(old.admin.ask("ACL SETUSER default -del").await, "OK");
+    cluster.node(1).redis().await.ask("AUTH still-checked").await.has("-WRONGPASS");
 }
 
 #[tokio::test]

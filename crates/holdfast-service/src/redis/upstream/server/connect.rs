@@ -73,10 +73,13 @@ impl UpstreamConfig {
         }
         // A read would admit a read-only user, and `SET` fails when Redis is full. The key never exists.
         match link.call(command(&["DEL", &format!("{OWN_PREFIX}unused")])).await {
-            // Only the key or the database is denied. The manual limits the default user's keys before a take-over.
+            // Only the key or the database is denied. The manual limits the default user's keys before a take-over, but
+            // leaves its commands. A user that may not even `PING` has been confined on purpose.
             Err(Fault::Refused { line, .. }) if line.starts_with("NOPERM") && line.contains("to access") => {
-                Ok(true)
+                is_accepted(link.call(command(&["PING"])).await)
             }
+            // Redis checks the permissions first, and still serves reads.
+            Err(Fault::Refused { line, .. }) if line.starts_with("NOREPLICAS") => Ok(true),
             result => is_accepted(result),
         }
     }
