@@ -66,7 +66,7 @@ impl RedisService {
             messages: messages.into(),
             is_cut_off: AtomicBool::new(false),
             sentinel_channels: Arc::default(),
-            master: watch::Sender::new(Master { address: None, known_at: Instant::now() }),
+            master: watch::Sender::new(Master { address: None, announced: None, known_at: Instant::now() }),
             failures: watch::Sender::new(0),
             redlock_logged: Mutex::default(),
             browser_logged: Mutex::default(),

@@ -36,6 +36,8 @@ pub struct RedisOptions {
 pub(super) struct Master {
     /// `HOST:PORT`. None while the node knows no leader.
     pub(super) address: Option<String>,
+    /// The last master that subscribers were told of.
+    pub(super) announced: Option<String>,
     /// When the master was last known. Initially the node's start time.
     pub(super) known_at: Instant,
 }

@@ -89,24 +89,17 @@ impl RedisService {
         subscriber.get_or_insert_with(|| self.sentinel_channels.subscriber()).subscribe(topic, names, 0)
     }
 
-    /// Follows the leader, tells subscribers of each new or lost master, and counts failures.
+    /// Follows the leader, tells subscribers of each lost master, and counts the members that go down.
     pub(crate) async fn follow_master(&self) -> Infallible {
-        let mut last: Option<String> = None;
         let (mut members_up, mut was_lost) = (0, false);
         loop {
             self.update_master().await;
             let ports = self.peers.ports(|addresses| addresses.redis.clone());
             let up_now = ports.iter().filter(|port| port.is_up).count();
-            let mut has_failed = up_now < members_up;
-            let current = self.master.borrow().address.clone();
-            if let Some(new) = current.filter(|new| last.as_ref() != Some(new)) {
-                self.announce_switch(last.as_ref().unwrap_or(&new), &new);
-                has_failed |= last.is_some();
-                last = Some(new);
-            }
-            if has_failed {
+            if up_now < members_up {
                 self.failures.send_modify(|failures| *failures += 1);
             }
+            let last = self.master.borrow().announced.clone();
             let is_lost = self.master.borrow().known_at.elapsed() >= ELECTION_PATIENCE;
             if let Some(lost) = last.as_ref().filter(|_| is_lost && !was_lost) {
                 let (host, port) = host_and_port(lost);
@@ -120,8 +113,9 @@ impl RedisService {
     fn announce_switch(&self, old: &str, new: &str) {
         let ((old_host, old_port), (host, port)) = (host_and_port(old), host_and_port(new));
         self.announce("+switch-master", |name| format!("{name} {old_host} {old_port} {host} {port}"));
-        // node-redis does not listen to `+switch-master`.
         if old != new {
+            self.failures.send_modify(|failures| *failures += 1);
+            // node-redis does not listen to `+switch-master`.
             self.announce("+slave", |name| {
                 format!("slave {old} {old_host} {old_port} @ {name} {host} {port}")
             });
@@ -143,8 +137,13 @@ impl RedisService {
         }
         let address = self.serving_leader().and_then(|leader| self.redis_port_for(leader));
         self.master.send_modify(|master| {
-            if address.is_some() {
+            if let Some(new) = &address {
                 master.known_at = Instant::now();
+                // A client can be told of a master that fails before the next check of `follow_master`.
+                if master.announced != address {
+                    self.announce_switch(master.announced.as_ref().unwrap_or(new), new);
+                    master.announced.clone_from(&address);
+                }
             }
             master.address = address;
         });
@@ -179,4 +178,34 @@ impl RedisService {
 pub fn host_and_port(address: &str) -> (&str, &str) {
     let (host, port) = address.rsplit_once(':').unwrap_or((address, "0"));
     (host.trim_matches(['[', ']']), port)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::NodeOptions;
+    use crate::redis::cluster::peers::RedisAddresses;
+    use crate::redis::state::RedisOptions;
+    use crate::{AuditConfig, AuditLog, Service};
+
+    #[tokio::test]
+    async fn a_master_is_announced_as_soon_as_a_client_is_told_of_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let peer_listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let options = NodeOptions::for_tests(1, directory.path().join("data"), peer_listener);
+        let audit = AuditLog::open(1, &AuditConfig::default()).unwrap();
+        let service = Service::open(options, audit).await.unwrap();
+        service.ready().await;
+        let addresses = RedisAddresses { redis: Some("node-1:6379".into()), sentinel: None };
+        let options = RedisOptions { addresses, key_bytes_max: 1 << 20, allows_flush: false };
+        // Nothing polls `follow_master`, as between two of its checks.
+        let redis = RedisService::start(service.into(), options).unwrap();
+        let mut subscriber = None;
+        redis.subscribe_to_sentinel(&mut subscriber, Topic::Channel, &["+switch-master".into()]).unwrap();
+
+        for _ in 0..2 {
+            assert_eq!(redis.master().await.as_deref(), Some("node-1:6379"));
+        }
+        assert_eq!(subscriber.unwrap().take_messages(usize::MAX).len(), MASTER_NAMES.len());
+    }
 }
