@@ -18,6 +18,21 @@ pub(crate) struct ProposeCall {
     /// The callers' remaining timeout, in milliseconds.
     pub(crate) timeout_ms: u64,
     pub(crate) ops: Vec<EncodedOp>,
+    /// The only term in which the commands may be appended. Encoded after the fields above, where older versions ignore
+    /// it. They do not send it.
+    #[serde(skip)]
+    pub(crate) term: Option<u64>,
+}
+
+impl ProposeCall {
+    pub(crate) fn encode(&self) -> Bytes {
+        encode(&(self, self.term))
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (call, rest) = postcard::take_from_bytes::<Self>(bytes).ok()?;
+        Some(Self { term: decode(rest).unwrap_or_default(), ..call })
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -308,6 +323,14 @@ impl Stalled {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_term_of_a_proposal_follows_the_fields_that_older_versions_read() {
+        let bytes = ProposeCall { timeout_ms: 9, ops: Vec::new(), term: Some(7) }.encode();
+        assert_eq!(bytes, [9, 0, 1, 7][..]);
+        assert_eq!(ProposeCall::decode(&bytes).unwrap().term, Some(7));
+        assert_eq!(decode::<ProposeCall>(&bytes).unwrap().timeout_ms, 9);
+    }
 
     #[test]
     fn a_raft_state_keeps_its_bytes() {

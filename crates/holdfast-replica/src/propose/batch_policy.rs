@@ -129,5 +129,5 @@ impl<R: Runtime> BatchPolicy<R> {
 }
 
 fn may_linger<R: Runtime>(pending: &Pending<R>) -> bool {
-    matches!(pending.mode, Mode::Linger | Mode::Forwarded { may_linger: true })
+    matches!(pending.mode, Mode::Linger | Mode::Forwarded { may_linger: true, .. })
 }

@@ -13,6 +13,7 @@
 //! - If any proposal of a command may have reached the log, a failure is reported as an unknown outcome.
 //! - A batch is appended only in the term whose clock stamped it.
 //! - A command received from a follower is never forwarded again, so it cannot loop between nodes.
+//! - Such a command is appended only in the term in which it was sent, so it cannot follow its own retry in the log.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -209,10 +210,7 @@ impl<R: Runtime> Driver<R> {
             return;
         }
         self.gather_yielding(Destination::Log).await;
-        self.fail_where(
-            |pending| matches!(pending.mode, Mode::OnlyIn(term) if term != leading.term),
-            OTHER_TERM,
-        );
+        self.fail_where(|pending| !pending.may_be_appended_in(leading.term), OTHER_TERM);
         let batch = self.policy.take_batch(&mut self.backlog);
         let wants_tick = std::mem::take(&mut self.wants_tick);
         if !batch.is_empty() || wants_tick {

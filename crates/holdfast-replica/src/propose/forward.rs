@@ -36,8 +36,9 @@ impl<R: Runtime> Dispatcher<R> {
         let call = ProposeCall {
             timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             ops: batch.iter().map(|pending| pending.op.clone()).collect(),
+            term: Some(self.leadership.term()),
         };
-        let body = messages::encode(&call);
+        let body = call.encode();
         let response = self.transport.call(&leader, PeerLane::Forward, CallKind::Propose, body, timeout);
         let response = async {
             match R::select2(response, self.leadership.changes_from(&leader)).await {

@@ -35,8 +35,8 @@ pub(crate) enum Mode {
     WhileAwaited(Option<Arc<AtomicBool>>),
     /// It may wait briefly for other commands.
     Linger,
-    /// It came from a follower, and is never forwarded again.
-    Forwarded { may_linger: bool },
+    /// It came from a follower, and is never forwarded again. With a `term`, it gets into the log only in that term.
+    Forwarded { may_linger: bool, term: Option<u64> },
     /// Only this node may put it into the log, and only while it leads in this term.
     OnlyIn(u64),
 }
@@ -71,6 +71,13 @@ pub(crate) struct ProposalResult<R: Runtime> {
 impl<R: Runtime> Pending<R> {
     pub(super) fn is_forwarded(&self) -> bool {
         matches!(self.mode, Mode::Forwarded { .. })
+    }
+
+    pub(super) fn may_be_appended_in(&self, term: u64) -> bool {
+        match self.mode {
+            Mode::OnlyIn(only) | Mode::Forwarded { term: Some(only), .. } => only == term,
+            _ => true,
+        }
     }
 
     pub(super) fn is_withdrawn(&self) -> bool {

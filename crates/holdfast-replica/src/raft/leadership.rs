@@ -112,6 +112,11 @@ impl<R: Runtime> Leadership<R> {
         self.metrics.fsyncs.election_time()
     }
 
+    /// The latest term that this node knows of.
+    pub(crate) fn term(&self) -> u64 {
+        self.raft.metrics().borrow_watched().current_term
+    }
+
     /// Whether this node already follows the leader of `term`.
     pub(crate) fn follows_in(&self, term: u64) -> bool {
         let metrics = self.raft.metrics();

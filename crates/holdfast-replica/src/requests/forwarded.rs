@@ -29,7 +29,8 @@ impl<R: Runtime> Components<R> {
             replies.push(decoded.and_then(|op| {
                 let may_linger = self.will_only_queue(&op);
                 needs_commit |= !may_linger && (is_lone || !is_call_of_a_holder(&op));
-                self.proposals.enqueue(encoded, op.since(), timeout, Mode::Forwarded { may_linger })
+                let mode = Mode::Forwarded { may_linger, term: call.term };
+                self.proposals.enqueue(encoded, op.since(), timeout, mode)
             }));
         }
         if is_lone && needs_commit {

@@ -216,7 +216,7 @@ impl<R: Runtime> Service<R> {
     }
 
     async fn propose(&self, from: NodeId, body: Bytes) -> Bytes {
-        let Some(call) = messages::decode::<ProposeCall>(&body) else { return MALFORMED };
+        let Some(call) = ProposeCall::decode(&body) else { return MALFORMED };
         messages::encode(&self.inner.serve_forwarded(from, call).await)
     }
 

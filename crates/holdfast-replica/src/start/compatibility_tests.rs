@@ -425,7 +425,7 @@ fn sample_messages() -> Vec<(&'static str, Bytes)> {
         ("chunk failed", messages::encode(&ChunkReply::Failed("full".into()))),
         ("propose", {
             let ops = vec![EncodedOp::new(&acquire("db", 3, 100)), EncodedOp::new(&acquire("web", 4, 0))];
-            messages::encode(&ProposeCall { timeout_ms: 4_500, ops })
+            messages::encode(&ProposeCall { timeout_ms: 4_500, ops, term: None })
         }),
         ("propose answer", {
             let done =
@@ -488,7 +488,8 @@ fn version_1_peer_messages_are_decoded() {
     assert_eq!(appends.entries[1].payload, EntryPayload::Normal(bytes_of(&second_batch())));
     let asks = VoteRequest::<Types<R>>::decode(&said_then("vote")).unwrap();
     assert_eq!(asks.vote, VoteOf::<R>::new(4, 2));
-    let call = messages::decode::<ProposeCall>(&said_then("propose")).unwrap();
+    let call = ProposeCall::decode(&said_then("propose")).unwrap();
+    assert_eq!(call.term, None);
     assert_eq!(call.ops[0].decode(), Ok(acquire("db", 3, 100)));
     let report = messages::decode::<NodeReport>(&said_then("status")).unwrap();
     assert_eq!((report.applied_index, report.supported_versions), (41, range(1, 1)));

@@ -33,6 +33,8 @@ pub(crate) struct Port {
     /// Cuts the node off when a leader transfer is sent to it.
     pub(crate) dies_at_transfer: watch::Sender<bool>,
     pub(crate) delays_replies: watch::Sender<bool>,
+    /// Holds back the commands that are forwarded to this node, as TCP does until it retransmits a lost packet.
+    pub(crate) delays_proposals: watch::Sender<bool>,
     /// Added to every reply.
     pub(crate) round_trip: watch::Sender<Duration>,
     /// The appends that were sent to this node, and their bytes.
@@ -164,6 +166,9 @@ impl Transport for Network {
             let delay = *port.large_request_delay.borrow();
             if body.len() > 1_400 && !delay.is_zero() {
                 tokio::time::sleep(delay).await; // The clock is paused.
+            }
+            if kind == CallKind::Propose {
+                port.delays_proposals.subscribe().wait_for(|delays| !delays).await.unwrap();
             }
             let reply = service.serve(from, kind, body).await;
             let round_trip = *port.round_trip.borrow();

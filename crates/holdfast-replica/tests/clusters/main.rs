@@ -15,6 +15,7 @@ mod distance;
 mod forwarding;
 mod in_memory;
 mod keys;
+mod late_proposals;
 mod locks;
 mod machines;
 mod memory_budget;
