@@ -1,7 +1,7 @@
 # The base images are arguments, so that a mirror or a local image can replace them.
 # This file works with both the classic builder and BuildKit.
 ARG RUNTIME_IMAGE=debian:trixie-slim
-ARG BUILDER_IMAGE=rust:1.95-slim-trixie
+ARG BUILDER_IMAGE=rust:1.100-slim-trixie
 
 # The final image without its copied files. It comes first, so that `--target runtime-base` builds nothing else.
 FROM ${RUNTIME_IMAGE} AS runtime-base

@@ -68,7 +68,7 @@ services:
       context: .
       args:
         RUNTIME_IMAGE: ${HOLDFAST_RUNTIME_IMAGE:-debian:trixie-slim}
-        BUILDER_IMAGE: ${HOLDFAST_BUILDER_IMAGE:-rust:1.95-slim-trixie}
+        BUILDER_IMAGE: ${HOLDFAST_BUILDER_IMAGE:-rust:1.100-slim-trixie}
         CARGO_PROFILE: ${HOLDFAST_CARGO_PROFILE:-release}
     entrypoint: [/bin/sh, /scripts/make-certs]
   # Renews the certificates while the cluster runs.

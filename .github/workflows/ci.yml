@@ -78,7 +78,7 @@ jobs:
           # The tests of upgrades need the released commits.
           fetch-depth: 0
           persist-credentials: false
-      - run: rustup default 1.95
+      - run: rustup default 1.100
       - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring mmdebstrap python3-venv
       - uses: actions/cache/restore@v4
         with:

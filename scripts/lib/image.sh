@@ -61,8 +61,7 @@ compiled_dependencies() {
   jq --raw-output --arg packages "$packages" '
     ($packages | split("\n")) as $packages
     | (.package_id // empty | capture("^registry.*#(?<name>.*)@").name | select(IN($packages[]))) as $name
-    | (.out_dir // .filenames[]) | sub("(?<directory>/build/[^/]+)/[^/]+$"; .directory)
-    | ., (capture("^(?<profile>.*)/(build|deps)/.*-(?<hash>[0-9a-f]{16})") | "\(.profile)/.fingerprint/\($name)-\(.hash)")
+    | (.out_dir // .filenames[]) | capture("^(?<unit>.*/build/\($name)/[0-9a-f]{16})/").unit
   ' "$artifacts" | sort --unique
 }
 

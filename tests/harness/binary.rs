@@ -9,7 +9,7 @@ use std::path::PathBuf;
 pub fn holdfast() -> PathBuf {
     let path = match std::env::var_os("HOLDFAST_BIN") {
         Some(path) => PathBuf::from(path),
-        None => beside_the_test(),
+        None => binaries().join("holdfast"),
     };
     assert!(
         path.is_file(),
@@ -19,12 +19,8 @@ pub fn holdfast() -> PathBuf {
     path
 }
 
-/// Tests are in `target/PROFILE/deps`, and binaries in `target/PROFILE`.
-fn beside_the_test() -> PathBuf {
-    let mut path = std::env::current_exe().expect("the system knows which program runs");
-    path.pop();
-    if path.ends_with("deps") {
-        path.pop();
-    }
-    path.join("holdfast")
+/// The directory of the binaries, `target/PROFILE`. A test is in `build/PACKAGE/HASH/out` below it.
+pub fn binaries() -> PathBuf {
+    let test = std::env::current_exe().expect("the system knows which program runs");
+    test.ancestors().nth(5).expect("cargo has built the test").to_owned()
 }

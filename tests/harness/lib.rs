@@ -17,7 +17,7 @@ mod signal;
 pub use test_support::{PATIENCE, eventually, let_pass, median};
 
 pub use crate::attempt::{Attempt, new_token};
-pub use crate::binary::holdfast;
+pub use crate::binary::{binaries, holdfast};
 pub use crate::client::{Client, encode_segment};
 pub use crate::cluster::{Cluster, ClusterView, Setup};
 pub use crate::node::Node;

@@ -260,7 +260,6 @@ impl Node {
         self.child.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
-    #[expect(clippy::print_stderr, reason = "the test runner shows it with the failure")]
     fn show_log(&self) {
         let log = self.log();
         let lines: Vec<_> = log.lines().collect();

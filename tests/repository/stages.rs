@@ -36,18 +36,17 @@ fn dependency_cache(command: &str, target: &Path, cache: &Path) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
-const DEPENDENCY: &str = "debug/deps/libtokio-0123456789abcdef.rlib";
-const OUR_CRATE: &str = "debug/deps/libholdfast_core-0123456789abcdef.rlib";
+const DEPENDENCY: &str = "debug/build/tokio/0123456789abcdef/out/libtokio-0123456789abcdef.rlib";
+const OUR_CRATE: &str =
+    "debug/build/holdfast-core/0123456789abcdef/out/libholdfast_core-0123456789abcdef.rlib";
 
 /// Saves a build, lets `change` modify the cache, and returns the libraries that are then restored.
 fn restored_after(change: impl FnOnce(&Path)) -> Vec<&'static str> {
     let directory = tempfile::tempdir().unwrap();
     let [first, second, cache] = ["first", "second", "cache"].map(|name| directory.path().join(name));
     let libraries = [DEPENDENCY, OUR_CRATE];
-    for name in [".fingerprint", "build", "deps"] {
-        fs::create_dir_all(first.join("debug").join(name)).unwrap();
-    }
     for library in &libraries {
+        fs::create_dir_all(first.join(library).parent().unwrap()).unwrap();
         fs::write(first.join(library), "code").unwrap();
     }
     // CI saves after the build, and again at exit.

@@ -63,7 +63,7 @@ fn with_bounded_memory<T>(input_len: usize, decode: impl FnOnce() -> T) -> T {
 
 /// An operation in any encoding, as a peer could send it.
 fn encoded(bytes: &[u8]) -> EncodedOp {
-    postcard::from_bytes(&postcard::to_stdvec(bytes).unwrap()).unwrap()
+    postcard::from_bytes(&postcard::to_vec(bytes).unwrap()).unwrap()
 }
 
 fn origin() -> Origin {
@@ -239,7 +239,7 @@ proptest! {
         op in prop::sample::select(one_of_each()),
         tail in prop::collection::vec(any::<u8>(), 0..4),
     ) {
-        let mut bytes = postcard::to_stdvec(&op).unwrap();
+        let mut bytes = postcard::to_vec(&op).unwrap();
         bytes.extend(&tail);
         let sent = encoded(&bytes);
         let mut encoder = BatchEncoder::new(ClusterTime(1));
@@ -282,7 +282,7 @@ proptest! {
 
 /// The bytes of an acquire with these fields, whatever their limits.
 fn acquire_bytes(lock: &str, owner: &str, ttl: u32, wait: u32, metadata: Option<&str>) -> Vec<u8> {
-    postcard::to_stdvec(&(0_u8, lock, [7_u8; 16], owner, ttl, wait, metadata, (1_u64, 1_u32, 1_u32))).unwrap()
+    postcard::to_vec(&(0_u8, lock, [7_u8; 16], owner, ttl, wait, metadata, (1_u64, 1_u32, 1_u32))).unwrap()
 }
 
 #[test]

@@ -253,7 +253,7 @@ fn checked_tables(history: &[Batch; 2], log: &[u8], outcomes: &[u8], snapshot: &
     let applied = history.each_ref().map(|batch| replayed.apply(batch).outcomes);
     assert_eq!(written(history), log);
     assert_eq!(read(log), history);
-    assert_eq!(postcard::to_stdvec(&applied).unwrap(), outcomes);
+    assert_eq!(postcard::to_vec(&applied).unwrap(), outcomes);
     let tables = [replayed, loaded(snapshot)];
     tables.iter().for_each(|table| assert_eq!(snapshot_of(table), snapshot));
     tables
@@ -415,7 +415,7 @@ fn format_2_is_written_byte_for_byte_as_in_its_fixtures() {
     let mut table = restored();
     let outcomes = table.apply(&history_2()).outcomes;
     assert_eq!(written(&[history_2()]), LOG_2);
-    assert_eq!(postcard::to_stdvec(&outcomes).unwrap(), OUTCOMES_2);
+    assert_eq!(postcard::to_vec(&outcomes).unwrap(), OUTCOMES_2);
     assert_eq!(snapshot_of(&table), SNAPSHOT_2);
 }
 
@@ -495,7 +495,7 @@ fn format_3_is_written_byte_for_byte_as_in_its_fixtures() {
     let outcomes = table.apply(&history_3()).outcomes;
     let slots: Vec<_> = outcomes.iter().flatten().map(CommandOutput::slots).collect();
     assert_eq!(written(&[history_3()]), LOG_3);
-    assert_eq!(postcard::to_stdvec(&(outcomes, slots)).unwrap(), OUTCOMES_3);
+    assert_eq!(postcard::to_vec(&(outcomes, slots)).unwrap(), OUTCOMES_3);
     assert_eq!(snapshot_of(&table), SNAPSHOT_3);
 }
 
@@ -554,7 +554,7 @@ fn owned_prefixes_match_their_fixtures_and_keep_their_meaning() {
     let log = include_bytes!("fixtures/format-3-prefixes.log");
     let snapshot = include_bytes!("fixtures/format-3-prefixes.snapshot");
     let mut replayed = LockTable::default();
-    let outcomes = postcard::to_stdvec(&replayed.apply(&history_of_prefixes()).outcomes).unwrap();
+    let outcomes = postcard::to_vec(&replayed.apply(&history_of_prefixes()).outcomes).unwrap();
     assert_eq!(read(log), [history_of_prefixes()]);
     assert_eq!(outcomes, include_bytes!("fixtures/format-3-prefixes.outcomes"));
     for table in [replayed, loaded(snapshot)] {
@@ -576,7 +576,7 @@ fn a_cleared_run_matches_its_fixtures_and_stays_cleared() {
     let log = include_bytes!("fixtures/format-7.log");
     let snapshot = include_bytes!("fixtures/format-7.snapshot");
     let mut replayed = restored();
-    let outcomes = postcard::to_stdvec(&replayed.apply(&history_7()).outcomes).unwrap();
+    let outcomes = postcard::to_vec(&replayed.apply(&history_7()).outcomes).unwrap();
     assert_eq!(read(log), [history_7()]);
     assert_eq!(outcomes, include_bytes!("fixtures/format-7.outcomes"));
     for table in [replayed, loaded(snapshot)] {

@@ -166,7 +166,7 @@ fn history_5() -> Batch {
 fn written(history: &Batch) -> [Vec<u8>; 3] {
     let (mut table, mut log) = (empty(), BatchEncoder::new(history.now));
     history.ops.iter().for_each(|op| log.push(&EncodedOp::new(op)));
-    let outcomes = postcard::to_stdvec(&table.apply(history).outcomes).unwrap();
+    let outcomes = postcard::to_vec(&table.apply(history).outcomes).unwrap();
     [log.finish(), outcomes, snapshot_of(&table)]
 }
 

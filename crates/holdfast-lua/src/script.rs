@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use holdfast_redis::Reply;
 use mlua::chunk::Compiler;
 use sha1::{Digest, Sha1};
@@ -72,7 +73,7 @@ impl Script {
 
 /// The SHA-1 of `bytes`, in lower case.
 pub fn sha1_hex(bytes: &[u8]) -> String {
-    format!("{:x}", Sha1::digest(bytes))
+    HEXLOWER.encode(&Sha1::digest(bytes))
 }
 
 /// Reads a first line like `#!lua flags=no-writes`. Returns whether it forbids writes, and the text from its line break on.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
+use data_encoding::HEXLOWER;
 use holdfast_access::IssuerKey;
 use holdfast_service::node::{CheckKind, Warning};
 use holdfast_service::{KeySource, Service};
@@ -59,7 +60,7 @@ impl IssuerKeys {
             Some(KeyLocation::File(path)) => path.display().to_string(),
             None => String::new(),
         };
-        self.directory.join(format!("{:x}.json", Sha256::digest(format!("{issuer} {url}"))))
+        self.directory.join(HEXLOWER.encode(&Sha256::digest(format!("{issuer} {url}"))) + ".json")
     }
 
     async fn fetch(&self, issuer: &str, url: Option<&Uri>) -> Result<Vec<IssuerKey>, String> {

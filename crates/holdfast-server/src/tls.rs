@@ -54,7 +54,7 @@ impl Transport {
 
     /// Reloads the certificates regularly.
     pub(crate) async fn watch_certificates(self: Arc<Self>) -> Infallible {
-        let Some(certificates) = self.certificates() else { return std::future::pending().await };
+        let Some(certificates) = self.certificates() else { std::future::pending().await };
         tracing::info!(folder = %certificates.directory().display(), revoked = certificates.revoked_count(), "certificates loaded");
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;

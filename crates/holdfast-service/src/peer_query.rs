@@ -72,7 +72,9 @@ impl<S: Send + Sync + 'static, Q: Payload, A: Payload> PeerQuery<S, Q, A> {
 }
 
 fn encode(code: &[u8], payload: &impl Serialize) -> Bytes {
-    postcard::to_extend(payload, code.to_vec()).expect("these types have an encoding").into()
+    let mut message = code.to_vec();
+    postcard::to_extend(payload, &mut message).expect("these types have an encoding");
+    message.into()
 }
 
 fn decode<A: Payload>(response: Option<Bytes>) -> Result<A, NoResponse> {

@@ -106,18 +106,16 @@ fn urls(line: &str) -> Vec<String> {
     words.filter(|word| word.starts_with("http://")).map(str::to_owned).collect()
 }
 
-/// Finds the `holdfast` binary: `HOLDFAST_BIN`, or the one next to the examples. Tests run from the `deps`
-/// subdirectory.
+/// Finds the `holdfast` binary: `HOLDFAST_BIN`, or the one next to the examples. Tests run from its
+/// subdirectory `build/PACKAGE/HASH/out`.
 fn program() -> Result<PathBuf, DemoError> {
     if let Some(program) = std::env::var_os("HOLDFAST_BIN") {
         return Ok(std::path::absolute(program)?);
     }
     let file = format!("holdfast{}", std::env::consts::EXE_SUFFIX);
-    let mut directory = std::env::current_exe()?;
-    directory.pop();
-    if directory.ends_with("deps") {
-        directory.pop();
-    }
-    let program = directory.join(file);
+    let running = std::env::current_exe()?;
+    let is_test = running.parent().is_some_and(|directory| directory.ends_with("out"));
+    let program =
+        running.ancestors().nth(if is_test { 4 } else { 0 }).unwrap_or(&running).with_file_name(file);
     if program.is_file() { Ok(program) } else { Err(DemoError::NoProgram(program)) }
 }

@@ -29,7 +29,7 @@ pub async fn run_demo(
         Some(Ok(())) => harness.transcript.verdict(),
         Some(Err(error)) => harness.transcript.abort(error),
         None => {
-            harness.transcript.abort("interrupted");
+            let _ = harness.transcript.abort("interrupted");
             ExitCode::from(INTERRUPTED)
         }
     }

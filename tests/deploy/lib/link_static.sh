@@ -8,10 +8,12 @@
 # Writes the binary to FILE. SCRATCH is an empty directory on the same file system as cargo's target directory.
 link_static() {
   local file=$1 scratch=$2 built=${CARGO_TARGET_DIR:-target}/debug
-  mkdir "$scratch/debug" "$scratch/debug/deps"
+  local libraries='.*/out/lib[^/]*\.(rlib|rmeta|so)' left_out='build/holdfast/.*|.*/out/[^/]*-[0-9a-f]{16}'
+  mkdir "$scratch/debug"
+  # The test programs are not needed, and without the last crate, cargo links it again.
   # Another build may be removing files. Cargo rebuilds whatever is missing.
-  cp --archive "$built/.fingerprint" "$built/build" "$scratch/debug" || true
-  cp --archive --link "$built"/deps/lib*.{rlib,rmeta,so} "$scratch/debug/deps" || true
+  (cd "$built" && find build -regextype egrep ! -type d -regex "$libraries" -exec cp --archive --parents --link -t "$scratch/debug" {} + \
+    -o ! -type d ! -regex "$left_out" -exec cp --archive --parents -t "$scratch/debug" {} +) || true
   cat >"$scratch/rustc-wrapper" <<'TEXT'
 #!/bin/sh
 [ "${CARGO_BIN_NAME:-}" != holdfast ] || set -- "$@" -C target-feature=+crt-static

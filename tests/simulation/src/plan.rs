@@ -336,7 +336,8 @@ impl Draw {
     }
 
     fn links(&mut self) -> Fault {
-        let ms = Some(100 + self.below(4_000)).filter(|_| self.one_in(2));
+        let ms = 100 + self.below(4_000);
+        let ms = self.one_in(2).then_some(ms);
         match self.below(9) {
             0 | 1 => Fault::HealLinks,
             2 => Fault::Isolate { who: self.who(), outgoing: true, incoming: true, ms },

@@ -29,7 +29,6 @@ pub fn require_program(name: &str) -> Option<PathBuf> {
     require(found.is_some(), name).then_some(found?)
 }
 
-#[expect(clippy::print_stderr, reason = "the test runner shows it")]
 fn skip(what: &str, is_ci: bool, skips_file: Option<&Path>) {
     let thread = std::thread::current();
     let test = env::var("NEXTEST_TEST_NAME").unwrap_or_else(|_| thread.name().unwrap_or("a test").to_owned());

@@ -481,8 +481,7 @@ async fn a_rolling_restart_stops_no_older_node_whose_certificate_is_half_copied(
 }
 
 fn released_program(program: &str) -> PathBuf {
-    let released =
-        std::env::current_exe().unwrap().ancestors().nth(3).unwrap().join("released").join(program);
+    let released = holdfast_tests::binaries().with_file_name("released").join(program);
     assert!(released.is_file(), "there is no {}: run scripts/build-released", released.display());
     released
 }

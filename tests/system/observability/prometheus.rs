@@ -79,7 +79,6 @@ impl Prometheus {
 }
 
 impl Drop for Prometheus {
-    #[expect(clippy::print_stderr, reason = "the test runner shows it with the failure")]
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();

@@ -99,7 +99,6 @@ impl Balancer {
 }
 
 impl Drop for Balancer {
-    #[expect(clippy::print_stderr, reason = "the test runner shows it with the failure")]
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();

@@ -57,7 +57,7 @@ impl Probes {
 async fn spawn_probes<T: Target>(target: Arc<T>, results: Arc<Mutex<Results>>) {
     let mut moments = interval(INTERVAL);
     let mut clients = JoinSet::new();
-    for number in 0.. {
+    for number in 0..=usize::MAX {
         moments.tick().await;
         let (target, results) = (target.clone(), results.clone());
         clients.spawn(async move {

@@ -388,8 +388,10 @@ impl Op {
     pub(crate) fn encode(&self) -> Vec<u8> {
         /// Most commands fit, so the buffer seldom grows.
         const USUAL_BYTES: usize = 256;
-        let encoded = postcard::to_extend(self, Vec::with_capacity(USUAL_BYTES));
-        encoded.expect("operations contain nothing that postcard cannot encode")
+        let mut encoded = Vec::with_capacity(USUAL_BYTES);
+        postcard::to_extend(self, &mut encoded)
+            .expect("operations contain nothing that postcard cannot encode");
+        encoded
     }
 
     /// The command inside an [`Op::AsCaller`], or else the command itself.

@@ -158,9 +158,9 @@ mod tests {
     #[test]
     fn a_command_of_a_later_version_is_reported_as_unknown_and_not_as_corruption() {
         let mut bytes = BatchEncoder::new(ClusterTime(1)).finish();
-        bytes.extend(postcard::to_stdvec(&(LAST_KIND + 1, "whatever it says")).unwrap());
+        bytes.extend(postcard::to_vec(&(LAST_KIND + 1, "whatever it says")).unwrap());
         assert_eq!(Batch::decode(&bytes), Err(DecodeError::Kind(LAST_KIND + 1)));
-        let last = postcard::to_stdvec(&LAST_KIND).unwrap();
+        let last = postcard::to_vec(&LAST_KIND).unwrap();
         let is_known = EncodedOp(Blob::new(&last)).decode();
         assert_ne!(is_known, Err(DecodeError::Kind(LAST_KIND)));
     }
@@ -170,8 +170,8 @@ mod tests {
     fn a_forwarded_command_is_encoded_like_a_list_of_bytes() {
         let bytes = Vec::from_iter(0..=u8::MAX);
         let op = EncodedOp(Blob::new(&bytes));
-        let released = postcard::to_stdvec(&bytes).unwrap();
-        assert_eq!(postcard::to_stdvec(&op).unwrap(), released);
+        let released = postcard::to_vec(&bytes).unwrap();
+        assert_eq!(postcard::to_vec(&op).unwrap(), released);
         assert_eq!(postcard::from_bytes(&released), Ok(op));
     }
 

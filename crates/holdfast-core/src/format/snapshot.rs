@@ -408,8 +408,7 @@ fn write_after<K: Ord + Clone, V: Clone>(
 fn write_record(piece: &mut Vec<u8>, record: &Record) {
     let start = piece.len();
     piece.extend_from_slice(&[0; 4]);
-    let taken = std::mem::take(piece);
-    *piece = postcard::to_extend(record, taken).expect("records contain nothing that postcard cannot encode");
+    postcard::to_extend(record, piece).expect("records contain nothing that postcard cannot encode");
     let len = u32::try_from(piece.len() - start - 4).expect("a record is shorter than RECORD_LEN_MAX");
     piece[start..start + 4].copy_from_slice(&len.to_le_bytes());
 }

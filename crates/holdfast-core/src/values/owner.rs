@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn only_the_binary_encoding_of_an_owner_can_carry_a_caller() {
-        let binary = |text: &str| postcard::from_bytes::<Owner>(&postcard::to_stdvec(text).unwrap());
+        let binary = |text: &str| postcard::from_bytes::<Owner>(&postcard::to_vec(text).unwrap());
         let text = "job\u{1f}billing\u{1f}";
         let owner = binary(text).unwrap();
         assert_eq!((owner.as_str(), owner.caller()), ("job", Some("billing")));

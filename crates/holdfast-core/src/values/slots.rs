@@ -91,7 +91,7 @@ mod tests {
     #[test]
     fn only_ascending_ranges_below_the_highest_limit_are_decoded() {
         let decode =
-            |ranges: &[(u32, u32)]| postcard::from_bytes::<Slots>(&postcard::to_stdvec(ranges).unwrap());
+            |ranges: &[(u32, u32)]| postcard::from_bytes::<Slots>(&postcard::to_vec(ranges).unwrap());
         assert_eq!(decode(&[(0, 2), (3, 4)]), Ok([0, 1, 3].into_iter().collect()));
         assert_eq!(decode(&[]), Ok(Slots::NONE));
         for ranges in [&[(1, 1)][..], &[(2, 1)], &[(0, 2), (2, 3)], &[(3, 4), (0, 1)], &[(0, LIMIT_MAX + 1)]]

@@ -34,7 +34,7 @@ impl<R: Runtime> LeaderTransfer<R> {
     /// Runs on every node, and never returns.
     pub(crate) async fn follow_priorities(self: Arc<Self>) {
         let mut fit_since = BTreeMap::new();
-        for check in 0_u64.. {
+        for check in 0..=u64::MAX {
             R::sleep(CHECK_INTERVAL).await;
             if self.may_hand_over() {
                 if let Some(candidate) = self.due_candidate(&mut fit_since).await {

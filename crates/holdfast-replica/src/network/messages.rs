@@ -257,7 +257,7 @@ pub(crate) enum OperateReply {
 }
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
-    postcard::to_stdvec(value).expect("calls contain nothing that postcard cannot encode").into()
+    postcard::to_vec(value).expect("calls contain nothing that postcard cannot encode").into()
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {

@@ -119,7 +119,7 @@ impl PeerStream {
 }
 
 async fn watch_certificate(certificate: Option<AcceptedCertificate>) -> Refusal {
-    let Some(certificate) = certificate else { return std::future::pending().await };
+    let Some(certificate) = certificate else { std::future::pending().await };
     loop {
         if let Err(text) = certificate.check(SystemTime::now()) {
             return Refusal::new(RefusalReason::Tls, text);

@@ -66,7 +66,7 @@ fn malformed(what: &str) -> io::Error {
 }
 
 fn encode<T: Serialize>(value: &T) -> Bytes {
-    postcard::to_stdvec(value).expect("the records contain nothing that postcard cannot encode").into()
+    postcard::to_vec(value).expect("the records contain nothing that postcard cannot encode").into()
 }
 
 pub(crate) fn encode_vote<R: Runtime>(vote: &VoteOf<R>) -> Bytes {

@@ -29,7 +29,7 @@ impl WaitingConnections {
     /// Counts one more connection. None if the limit is reached.
     pub(crate) fn begin(self: &Arc<Self>) -> Option<Waiting> {
         let one_more = |connections| (connections < self.max()).then_some(connections + 1);
-        self.connections.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).ok()?;
+        self.connections.try_update(Ordering::Relaxed, Ordering::Relaxed, one_more).ok()?;
         Some(Waiting(self.clone()))
     }
 }

@@ -62,7 +62,8 @@ fn operation(entry: &Entry) -> Value {
         operation["parameters"] = std::iter::once(name_parameter()).chain(declared).collect();
     }
     // utoipa describes an optional body as nullable, but the body `null` is rejected.
-    if let Some(schema) = operation["requestBody"]["content"][JSON]["schema"]["oneOf"].get(1).cloned() {
+    let variants = operation["requestBody"]["content"][JSON]["schema"]["oneOf"].as_array();
+    if let Some(schema) = variants.into_iter().flatten().find(|it| it["type"] != "null").cloned() {
         operation["requestBody"]["content"][JSON]["schema"] = schema;
         operation["requestBody"]["description"] = OPTIONAL_BODY.into();
     }

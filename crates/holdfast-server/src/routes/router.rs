@@ -85,7 +85,10 @@ impl Entry {
 
     fn route(&self, label: String) -> Route {
         let declared = self.description.parameters.iter().flatten();
-        let query = declared.filter(|it| it.parameter_in == ParameterIn::Query).map(|it| it.name.clone());
+        let query = declared.filter_map(|parameter| match parameter {
+            RefOr::T(it) => (it.parameter_in == ParameterIn::Query).then(|| it.name.clone()),
+            RefOr::Ref(_) => unreachable!("routes declare their parameters inline"),
+        });
         let name = self.path.contains("{name}").then(|| "name".to_owned());
         Route {
             label: Some(label.into()),

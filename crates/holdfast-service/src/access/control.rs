@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use data_encoding::HEXLOWER;
 use holdfast_access::{Baseline, Policy, Rules, Section, TokenBucket};
 use holdfast_core::AccessPolicy;
 use holdfast_replica::start::NodeReplica;
@@ -105,7 +106,7 @@ impl AccessControl {
             let is_newer = current.number < applied.revision;
             if is_newer {
                 *current = Arc::new(Revision::new(applied, current.rules.baseline, &current.issuers));
-                let hash = format!("{:x}", Sha256::digest(applied.text.as_str()));
+                let hash = HEXLOWER.encode(&Sha256::digest(applied.text.as_str()));
                 let line = json!({"revision": current.number, "enforced": current.rules.enforces_text(), "text_sha256": hash});
                 self.audit.write("access_changed", Priority::High, line);
             }

@@ -55,7 +55,7 @@ impl ServiceManager {
         is_alive: impl AsyncFn(),
     ) -> Infallible {
         if self.socket.is_none() {
-            return std::future::pending().await;
+            std::future::pending::<!>().await;
         }
         let mut said = status();
         self.notify(&format!("READY=1\nSTATUS={said}")).await;
@@ -77,7 +77,7 @@ impl ServiceManager {
 
     /// Sends three pings per watchdog timeout.
     async fn ping_watchdog(&self, is_alive: impl AsyncFn()) -> Infallible {
-        let Some(span) = self.watchdog else { return std::future::pending().await };
+        let Some(span) = self.watchdog else { std::future::pending().await };
         loop {
             is_alive().await;
             self.notify("WATCHDOG=1").await;

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rusqlite::types::{ToSql, ToSqlOutput};
+use rusqlite::types::{Assign, ToSql};
 use rusqlite::{ErrorCode, params_from_iter};
 
 use crate::store::{Connection, Refusal, Store, TABLES, Value};
@@ -88,10 +88,10 @@ impl Connection for rusqlite::Connection {
 }
 
 impl ToSql for Value<'_> {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
+    fn to_sql(&self, assign: Assign<'_>) -> rusqlite::Result<()> {
         match self {
-            Self::Text(text) => text.to_sql(),
-            Self::Number(number) => number.to_sql(),
+            Self::Text(text) => text.to_sql(assign),
+            Self::Number(number) => number.to_sql(assign),
         }
     }
 }
@@ -99,7 +99,7 @@ impl ToSql for Value<'_> {
 fn refusal(error: rusqlite::Error) -> Refusal {
     match error {
         rusqlite::Error::SqliteFailure(code, Some(message))
-            if code.extended_code == rusqlite::ffi::SQLITE_CONSTRAINT_TRIGGER =>
+            if code.extended_code.get() == rusqlite::ffi::SQLITE_CONSTRAINT_TRIGGER =>
         {
             Refusal::Stale(message)
         }

@@ -3,7 +3,7 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use holdfast_tests::{PATIENCE, eventually, let_pass};
+use holdfast_tests::{PATIENCE, binaries, eventually, let_pass};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
@@ -24,9 +24,7 @@ struct Run {
 impl Run {
     async fn start() -> Self {
         let machines = Machines::start().await;
-        // Tests are in `target/PROFILE/deps`, and binaries in `target/PROFILE`.
-        let program = std::env::current_exe().unwrap().parent().unwrap().with_file_name("invoices");
-        let job = Command::new(program)
+        let job = Command::new(binaries().join("invoices"))
             .args(["run-once", "--lock", LOCK, "--certs=billing", "--db=invoices.db", "--work=10ms"])
             .args([format!("--ttl={TTL:?}"), format!("--customers={CUSTOMERS}")])
             .args(["--endpoints", &machines.nodes().iter().map(https).collect::<Vec<_>>().join(",")])

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use holdfast_core::{Cause, Fence, Intervention, LockName, Owner, Run, Share, Slots};
-use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 pub(super) const BLOCK_LEN_MAX: usize = 4 << 10;
@@ -47,8 +46,8 @@ pub struct PastHold {
 impl PastHold {
     /// About how many bytes it takes in a block.
     pub(super) fn stored_len(&self) -> u16 {
-        let len = postcard::serialize_with_flavor(&(self, self.run, &self.slots), Size::default());
-        len.map_or(BLOCK_LEN_MAX, |len: usize| len.min(BLOCK_LEN_MAX)) as u16
+        let len = postcard::serialized_size(&(self, self.run, &self.slots));
+        len.map_or(BLOCK_LEN_MAX, |len| len.min(BLOCK_LEN_MAX)) as u16
     }
 }
 
@@ -102,8 +101,9 @@ fn encode(value: &impl Serialize) -> Vec<u8> {
     encode_after(Vec::new(), value)
 }
 
-fn encode_after(bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
-    postcard::to_extend(value, bytes).expect("numbers and strings can always be encoded")
+fn encode_after(mut bytes: Vec<u8>, value: &impl Serialize) -> Vec<u8> {
+    postcard::to_extend(value, &mut bytes).expect("numbers and strings can always be encoded");
+    bytes
 }
 
 /// Decodes a block, oldest hold first. Skips unreadable data.

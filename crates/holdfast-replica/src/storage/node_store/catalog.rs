@@ -87,7 +87,7 @@ impl Catalog {
 }
 
 fn put(pairs: &mut Pairs, key: Vec<u8>, value: &impl Serialize) {
-    let value = postcard::to_stdvec(value).expect("numbers and bytes can always be written");
+    let value = postcard::to_vec(value).expect("numbers and bytes can always be written");
     if value.len() <= VALUE_LEN_MAX {
         pairs.insert(key, value);
     }

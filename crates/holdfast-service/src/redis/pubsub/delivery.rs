@@ -29,7 +29,7 @@ impl RedisService {
                 patterns.advance(&self.channels);
                 yield_now().await;
             }
-            let Some(entry) = entries.recv().await else { return std::future::pending().await };
+            let Some(entry) = entries.recv().await else { std::future::pending().await };
             if self.has_missed_messages.swap(false, Ordering::Relaxed) {
                 self.channels.close_all(&Reply::error(MISSED));
             }

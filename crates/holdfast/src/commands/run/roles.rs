@@ -71,7 +71,7 @@ impl Roles {
             // The id was reused, so the session with this id has ended too.
             None => Some(assigned),
         };
-        let earlier = self.word(process.pid).and_then(|word| word.fetch_update(SeqCst, SeqCst, update).err());
+        let earlier = self.word(process.pid).and_then(|word| word.try_update(SeqCst, SeqCst, update).err());
         earlier.and_then(|word| role_in(word, process)).unwrap_or(role)
     }
 
@@ -81,7 +81,7 @@ impl Roles {
         let update = |word: u64| {
             (role_in(word, process) == Some(Role::Cleanup)).then_some((word & !cleared) | role as u64)
         };
-        self.word(process.pid).is_some_and(|word| word.fetch_update(SeqCst, SeqCst, update).is_ok())
+        self.word(process.pid).is_some_and(|word| word.try_update(SeqCst, SeqCst, update).is_ok())
     }
 
     pub(super) fn is_signalled(self, process: &Process) -> bool {
@@ -92,7 +92,7 @@ impl Roles {
     pub(super) fn mark_signalled(self, process: &Process) -> bool {
         let update =
             |word| (role_in(word, process).is_some() && word & SIGNALLED == 0).then_some(word | SIGNALLED);
-        self.word(process.pid).is_some_and(|word| word.fetch_update(SeqCst, SeqCst, update).is_ok())
+        self.word(process.pid).is_some_and(|word| word.try_update(SeqCst, SeqCst, update).is_ok())
     }
 
     pub(super) fn add_to_session(self, session: Pid, role: Role) {

@@ -23,7 +23,7 @@ const ADDRESSES_MAX: usize = 32;
 impl Upstream {
     /// Runs the migration's background tasks. Does nothing if no upstream is configured.
     pub async fn maintain(&self) -> Infallible {
-        let Some(config) = &self.config else { return std::future::pending().await };
+        let Some(config) = &self.config else { std::future::pending().await };
         tokio::select! {
             never = self.follow_server(config) => never,
             never = self.commit_notes() => never,

@@ -180,7 +180,13 @@ impl Link {
         let number = if self.protocol == Protocol::Resp3 { "3" } else { "2" };
         let fields = match self.call(command(&["HELLO", number])).await {
             Ok(Reply::Map(fields)) => fields,
-            Ok(flat) => flat.items().chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect(),
+            Ok(flat) => flat
+                .items()
+                .as_chunks::<2>()
+                .0
+                .iter()
+                .map(|[name, value]| (name.clone(), value.clone()))
+                .collect(),
             Err(Fault::Refused { line, .. }) => {
                 return Err(Fault::Unusable(format!(
                     "it needs --redis-upstream-password-file, or is older than Redis 6. It replied: {}",

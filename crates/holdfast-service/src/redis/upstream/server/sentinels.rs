@@ -79,7 +79,9 @@ impl UpstreamConfig {
         let field = |name: &str| {
             fields
                 .items()
-                .chunks_exact(2)
+                .as_chunks::<2>()
+                .0
+                .iter()
                 .find(|pair| text_of(&pair[0]) == name)
                 .map(|pair| text_of(&pair[1]))
         };

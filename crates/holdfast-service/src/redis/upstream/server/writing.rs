@@ -117,8 +117,7 @@ impl Replacement {
     /// Encodes the replacement as arguments for `write.lua`.
     fn arguments(&self, id: MigrationId) -> Vec<Bytes> {
         let content = self.content.as_ref();
-        let receipt =
-            postcard::to_allocvec(&(id, content.map(Content::fingerprint))).expect("the tuple encodes");
+        let receipt = postcard::to_vec(&(id, content.map(Content::fingerprint))).expect("the tuple encodes");
         let deadline =
             content.and_then(Content::expires_unix_ms).map(|at| at.to_string()).unwrap_or_default();
         let (name, items) = content.map(creating_command).unwrap_or_default();

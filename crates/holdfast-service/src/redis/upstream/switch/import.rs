@@ -71,7 +71,7 @@ impl Import {
 
 fn changes_of(Content { kind, ttl_ms, items, .. }: &Content) -> Result<Vec<Change>, String> {
     let blob = |bytes: &Bytes| Blob::new(bytes);
-    let pairs = items.chunks_exact(2);
+    let pairs = items.as_chunks::<2>().0.iter();
     // Redis keeps a key throughout the millisecond of its deadline.
     let expiry = ttl_ms.map_or(Expiry::Never, |ttl_ms| Expiry::AfterMs(ttl_ms + 1));
     let mut changes: Vec<_> = match &kind[..] {
@@ -84,7 +84,8 @@ fn changes_of(Content { kind, ttl_ms, items, .. }: &Content) -> Result<Vec<Chang
         b"set" => items.iter().map(|member| Change::SetAdd(blob(member))).collect(),
         b"list" => items.iter().map(|element| Change::ListPush(End::Back, blob(element))).collect(),
         b"zset" => {
-            let add = |pair: &[Bytes]| Some(Change::SortedSetAdd(blob(&pair[0]), score_of(&pair[1])?));
+            let add =
+                |[member, score]: &[Bytes; 2]| Some(Change::SortedSetAdd(blob(member), score_of(score)?));
             pairs.map(add).collect::<Option<_>>().ok_or("one of its scores is not a number")?
         }
         other => return Err(format!("the Redis port does not support its type, {}", other.escape_ascii())),

@@ -246,7 +246,7 @@ fn has_fallen(own: &Content, theirs: &Content) -> bool {
         return is_lower(own.count(), theirs.count());
     }
     let fields = theirs.sorted_elements();
-    own.items.chunks_exact(2).any(|pair| {
+    own.items.as_chunks::<2>().0.iter().any(|pair| {
         let found = fields.binary_search_by(|field| field[0].cmp(&pair[0]));
         is_lower(parse_integer(&pair[1]), found.map_or(Some(0), |at| parse_integer(&fields[at][1])))
     })
