@@ -1,6 +1,6 @@
 module holdfast.example/bench-fleet
 
-go 1.25
+go 1.27
 
 require holdfast.example/holdfast v0.0.0
 

@@ -12,6 +12,10 @@ linters:
       mode: restricted
   exclusions:
     presets: [std-error-handling]
+    rules:
+      # The suffix means "minimum", not "minutes".
+      - linters: [revive]
+        text: 'time-naming: .* suffix "Min"'
 
 formatters:
   enable: [gofmt]

@@ -113,8 +113,7 @@ func (l revocationList) revokes(cert *x509.Certificate) bool {
 
 // explain turns a handshake that cannot succeed into a *CertificateError, and returns any other error as it is.
 func (c *certificates) explain(err error) error {
-	var ours *tls.CertificateVerificationError
-	if errors.As(err, &ours) {
+	if ours, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return &CertificateError{c.explainNode(ours)}
 	}
 	var record tls.RecordHeaderError

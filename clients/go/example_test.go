@@ -37,8 +37,7 @@ func ExampleClient_TryLock() {
 	cluster.Hold("cache/rebuild", "host-b")
 
 	_, err := cluster.Client().TryLock(context.Background(), "cache/rebuild")
-	var busy *holdfast.BusyError
-	if errors.As(err, &busy) {
+	if busy, ok := errors.AsType[*holdfast.BusyError](err); ok {
 		fmt.Println(busy.Holder.Owner, "is already rebuilding the cache")
 	}
 	// Output: host-b is already rebuilding the cache

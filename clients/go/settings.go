@@ -104,7 +104,7 @@ var peerAddress = regexp.MustCompile(`^(?:\w+://)?(\d+=[^@]*)$`)
 
 func (s *settings) nodes() ([]*node, error) {
 	var nodes []*node
-	for _, text := range strings.Fields(strings.ReplaceAll(strings.Join(s.endpoints, " "), ",", " ")) {
+	for text := range strings.FieldsSeq(strings.ReplaceAll(strings.Join(s.endpoints, " "), ",", " ")) {
 		if peer := peerAddress.FindStringSubmatch(text); peer != nil {
 			return nil, invalid("%q is not a valid endpoint: ID=HOST:PORT is a peer address, and clients need the client port", peer[1])
 		}

@@ -170,7 +170,7 @@ func (d *driver) burst(ctx context.Context, c command) {
 		go func() { ended <- d.locks.Do(ctx, fmt.Sprint(c.Name, "/", i), hold, d.options(c)...) }()
 	}
 	for range c.Count {
-		<-ended
+		<-ended //nolint:errcheck // A burst reports only its end, also after failures.
 	}
 }
 

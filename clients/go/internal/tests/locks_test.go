@@ -47,9 +47,7 @@ func TestGoroutinesOfOneClientExcludeEachOther(t *testing.T) {
 		var inside atomic.Int64
 		var workers sync.WaitGroup
 		for range 8 {
-			workers.Add(1)
-			go func() {
-				defer workers.Done()
+			workers.Go(func() {
 				for range 5 {
 					err := s.locks.Do(s.ctx, s.name, func(ctx context.Context, _ *holdfast.Held) error {
 						defer inside.Add(-1)
@@ -62,7 +60,7 @@ func TestGoroutinesOfOneClientExcludeEachOther(t *testing.T) {
 						t.Error(err)
 					}
 				}
-			}()
+			})
 		}
 		workers.Wait()
 	})

@@ -1,5 +1,5 @@
 module shop
 
-go 1.24
+go 1.27
 
 require github.com/lib/pq v1.12.3
