@@ -3,7 +3,7 @@
 import { execSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 
-const COMMON_JS = "--module commonjs --moduleResolution node10 --verbatimModuleSyntax false --esModuleInterop";
+const COMMON_JS = "--module commonjs --moduleResolution bundler --verbatimModuleSyntax false";
 
 rmSync("dist", { recursive: true, force: true });
 execSync("tsc", { stdio: "inherit" });

@@ -11,9 +11,6 @@ import type { Lease } from "./lease.js";
 import { enterScope } from "./parties.js";
 import { writeTicket } from "./ticket.js";
 
-// Node has this symbol from 20.5 on.
-(Symbol as { asyncDispose: symbol }).asyncDispose ??= Symbol.for("nodejs.asyncDispose");
-
 /** Releases anything that an attempt left in the cluster. It never throws, and only waits briefly. */
 export type CleanUp = (requests: Requests, session: Lease | undefined, done?: boolean) => Promise<void>;
 

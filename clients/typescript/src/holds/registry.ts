@@ -211,7 +211,7 @@ export class Registry {
   async #releaseRest(requests: Requests, session: Lease | undefined, done: boolean): Promise<void> {
     const { cluster } = this;
     const { clock } = cluster;
-    for (let mayBeEarly = true; ; ) {
+    for (let mayBeEarly = true; ;) {
       try {
         await cluster.call(requests.releaseRest(done), undefined, new Retries(cluster, clock() + CLEAN_UP_MS));
         return;

@@ -63,7 +63,7 @@ function children(parent: Element | undefined): Element[] {
 /** Splits DER into its outermost elements. */
 function elements(der: Buffer): Element[] {
   const found = [];
-  for (let at = 0; at < der.length; ) {
+  for (let at = 0; at < der.length;) {
     const first = der.readUInt8(at + 1);
     const lengthBytes = first < 0x80 ? 0 : first - 0x80;
     const start = at + 2 + lengthBytes;

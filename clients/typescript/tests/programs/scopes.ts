@@ -1,4 +1,4 @@
-// Tests `await using` as compiled for Node 20. This file does not need Node's type definitions.
+// Tests `await using` as compiled for the target ES2022. This file does not need Node's type definitions.
 
 import { Client, DeadlockError, type Held, LockLostError } from "holdfast-client";
 import { FakeClient } from "holdfast-client/testing";
