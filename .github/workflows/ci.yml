@@ -78,8 +78,11 @@ jobs:
           # The tests of upgrades need the released commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: rustup default 1.100
-      - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring mmdebstrap python3-venv
+      - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring mmdebstrap
       - uses: actions/cache/restore@v4
         with:
           path: |

@@ -30,9 +30,16 @@ jobs:
       - uses: actions/setup-java@v5
         with:
           distribution: temurin
-          java-version: "17"
-      - run: rustup default 1.95 && rustup target add aarch64-unknown-linux-gnu
-      - run: sudo scripts/install-deps --cross
+          java-version: "25"
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
+      - uses: actions/setup-node@v5
+        with:
+          node-version: "26"
+          package-manager-cache: false
+      - run: rustup default 1.100
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" scripts/install-deps --cross
       - run: scripts/check-platforms --profile dist arm
       - run: scripts/release "$GITHUB_REF_NAME" programs clients chart sums images
       - uses: docker/login-action@v3

@@ -144,7 +144,7 @@ fetch_etcd() {
 fetch_zookeeper() {
   local package=libcurator-recipes-java source=benches/official-clients/CuratorLoad.java classes jars
   classes=$CACHE/curator-load-$(cksum <"$source" | cut -d ' ' -f 1)
-  command -v javac >/dev/null || fail 'ZooKeeper and Curator need Java 17 or newer: apt-get install default-jdk-headless'
+  command -v javac >/dev/null || fail 'ZooKeeper and Curator need a JDK: run scripts/install-deps'
   fetch_from_debian "$package"
   # SLF4J wants one back end in the class path. This leaves slf4j-simple.
   rm -f "$JARS"/slf4j-{nop,log4j12,jcl,jdk14}*.jar

@@ -2,7 +2,7 @@
 # The tools from npm: TypeScript, and Biome, which lints all JavaScript of the repository.
 # Sourced, with the repository as the current directory.
 
-has_node_20() { node -e 'process.exit(parseInt(process.versions.node) >= 20 ? 0 : 1)'; }
+has_node_26() { node -e 'process.exit(parseInt(process.versions.node) >= 26 ? 0 : 1)'; }
 
 # Puts the tools of clients/typescript/package-lock.json into PATH. Installs them first, unless they are up to date.
 use_npm_tools() {
