@@ -84,7 +84,7 @@ final class Attempt {
         var finished = new CompletableFuture<Boolean>();
         var left = new CompletableFuture<Boolean>();
         scheduler.always(left, () -> {
-            var unused = abandonToken();
+            var _ = abandonToken();
             cancellation.close();
             finished.complete(true);
         });

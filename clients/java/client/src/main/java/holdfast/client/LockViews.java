@@ -38,7 +38,7 @@ final class LockViews {
         return new Pair(lock(target, options.shared()), lock(target, options));
     }
 
-    private record Pair(@Override Lock readLock, @Override Lock writeLock) implements ReadWriteLock {}
+    private record Pair(Lock readLock, Lock writeLock) implements ReadWriteLock {}
 
     /** {@code entries} has one item for each call that is not unlocked yet. */
     private record Ownership(Hold hold, Hold.Scope scope, Share share, List<Share> entries) {}

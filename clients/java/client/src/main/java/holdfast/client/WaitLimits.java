@@ -25,7 +25,7 @@ final class WaitLimits {
     /** Joins the local queue for this key. Only the first few callers in it send requests to the cluster. */
     Place join(Object key) {
         var place = new AtomicReference<Place>();
-        queues.compute(key, (unused, known) -> {
+        queues.compute(key, (_, known) -> {
             LocalQueue queue = known == null ? new LocalQueue() : known;
             place.set(new Place(key, queue));
             return queue;
@@ -81,7 +81,7 @@ final class WaitLimits {
         @Override
         public void close() {
             ticket.close();
-            queues.computeIfPresent(key, (unused, known) -> known.gate.isEmpty() ? null : known);
+            queues.computeIfPresent(key, (_, known) -> known.gate.isEmpty() ? null : known);
         }
     }
 }

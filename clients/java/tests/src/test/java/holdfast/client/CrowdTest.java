@@ -10,16 +10,14 @@ import holdfast.testbed.Nodes;
 import holdfast.testbed.Sandbox;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
-import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.atomic.AtomicInteger;
-import java.util.concurrent.locks.LockSupport;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
 class CrowdTest {
     @Test
-    void tenThousandVirtualThreadsWaitWithoutPinningAndCostNoRenewal() {
+    void tenThousandVirtualThreadsWaitAndCostNoRenewal() {
         try (var sandbox = new Sandbox();
                 var nodes = new Nodes(1)) {
             String output = sandbox.run(
@@ -27,26 +25,19 @@ class CrowdTest {
                     "-c",
                     "ulimit -n 1024 && exec \"$@\"",
                     "sh",
-                    Sandbox.quick(Sandbox.variable("JAVA21_HOME") + "/bin/java"),
-                    "-Djdk.tracePinnedThreads=short",
+                    Sandbox.quick(Sandbox.JAVA),
                     "-Djdk.virtualThreadScheduler.parallelism=2",
                     "-cp",
                     Sandbox.CLASS_PATH,
                     Crowd.class.getName(),
                     nodes.endpoints());
             assertThat(output).contains("served 100, interrupted 9900");
-            assertThat(output.lines().filter(it -> it.contains("<== monitors")))
-                    .singleElement()
-                    .asString()
-                    .contains("pinOnPurpose");
         }
     }
 
     static final class Crowd {
         public static void main(String[] args) throws Exception {
-            var threads = (ExecutorService)
-                    Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
-            threads.submit(Crowd::pinOnPurpose).get();
+            var threads = Executors.newVirtualThreadPerTaskExecutor();
             try (var locks =
                     Holdfast.builder().endpoints(args[0]).timeout(ofMinutes(1)).build()) {
                 List<Hold> holds = IntStream.range(0, 6)
@@ -78,11 +69,6 @@ class CrowdTest {
                 eventually(() -> locks.list("").isEmpty());
                 System.out.println("served " + served + ", interrupted " + interrupted);
             }
-        }
-
-        /** Pins a virtual thread, to prove that the JVM reports pinning. Java 24 and later do not pin here. */
-        private static synchronized void pinOnPurpose() {
-            LockSupport.parkNanos(1_000_000);
         }
     }
 }

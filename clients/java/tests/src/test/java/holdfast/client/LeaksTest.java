@@ -18,8 +18,6 @@ import java.util.function.Consumer;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.params.ParameterizedTest;
-import org.junit.jupiter.params.provider.ValueSource;
 
 /** Locks, threads and classes must not outlive their last user. */
 class LeaksTest {
@@ -49,12 +47,11 @@ class LeaksTest {
                 () -> !locks.state("job").isHeld());
     }
 
-    @ParameterizedTest
-    @ValueSource(strings = {"JAVA_HOME", "JAVA21_HOME"})
-    void aClosedClientLeavesNoThreadAndNoClass(String java) {
+    @Test
+    void aClosedClientLeavesNoThreadAndNoClass() {
         try (var sandbox = new Sandbox()) {
             sandbox.run(
-                    Sandbox.quick(Sandbox.variable(java) + "/bin/java"),
+                    Sandbox.quick(Sandbox.JAVA),
                     "-cp",
                     Sandbox.CLASS_PATH,
                     Container.class.getName(),

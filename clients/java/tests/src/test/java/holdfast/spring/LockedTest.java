@@ -239,7 +239,7 @@ class LockedTest {
             shop.later(id, work);
             assertThatThrownBy(() -> shop.peek(id)).isInstanceOf(LockBusyException.class);
             Thread caller = Thread.currentThread();
-            var unused = inThread(() -> {
+            var _ = inThread(() -> {
                 eventually(() -> caller.getState() == Thread.State.TIMED_WAITING);
                 return work.completeExceptionally(new IOException());
             });

@@ -126,7 +126,7 @@ public final class Scheduler implements Executor {
             } catch (Throwable ignored) {
                 // The clock has failed, and is read again after the pause.
             }
-            var unused = Thread.interrupted(); // An interrupt would end every pause immediately.
+            var _ = Thread.interrupted(); // An interrupt would end every pause immediately.
             LockSupport.parkNanos(pauseMs * NANOS_PER_MS);
         }
     }

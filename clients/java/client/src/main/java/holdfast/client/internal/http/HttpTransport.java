@@ -88,7 +88,6 @@ public final class HttpTransport implements Transport {
             Pool pool = pools.retain(request.lane(), route, tls == null ? null : tls.get());
             try {
                 HttpResponse<String> response = pool.send(route.direct(message(endpoint, request)), handler);
-                pools.noteResponse();
                 return new Response(response.statusCode(), Json.parse(response.body()), choice.isGuess());
             } catch (ConnectException e) {
                 if (untried.isEmpty()) {

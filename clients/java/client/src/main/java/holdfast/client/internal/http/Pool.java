@@ -7,18 +7,15 @@ import java.net.http.HttpResponse;
 import java.net.http.HttpResponse.BodyHandler;
 import java.time.Duration;
 import java.util.OptionalLong;
-import java.util.concurrent.Executor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Consumer;
 import java.util.function.LongSupplier;
-import org.jspecify.annotations.Nullable;
 
 /** One HTTP client. The JDK cannot drop a client's idle connections, so the whole client is replaced. */
 final class Pool {
     private final LongSupplier nanoClock;
     private final long openedNanos;
-    private final InPlace executor = new InPlace();
     private final HttpClient client;
 
     /** The reference count: one per open request, plus one until the pool is retired. */
@@ -34,7 +31,8 @@ final class Pool {
                 .version(HttpClient.Version.HTTP_1_1)
                 .proxy(HttpClient.Builder.NO_PROXY)
                 .connectTimeout(Duration.ofSeconds(6))
-                .executor(executor);
+                // No body handler blocks, so the selector thread runs them and saves a thread switch.
+                .executor(Runnable::run);
         settings.accept(builder);
         client = builder.build();
     }
@@ -55,12 +53,12 @@ final class Pool {
 
     /**
      * Whether the pool may be why a try that began at this time has failed. It may have stale connections, or its
-     * selector thread may have died. A pool without any response first gets {@code silenceMs} for slow handshakes.
+     * selector thread may have died. A pool without any response first gets time for slow handshakes.
      */
-    boolean mayHaveFailedTryFrom(long nanoTime, long silenceMs) {
+    boolean mayHaveFailedTryFrom(long nanoTime) {
         long now = nanoClock.getAsLong();
         long usedMs = TimeUnit.NANOSECONDS.toMillis(now - firstRequestNanos.orElse(now));
-        return (hasResponded || usedMs > silenceMs) && nanoTime - openedNanos >= 0;
+        return (hasResponded || usedMs > Transport.RESPONSE_MAX_MS) && nanoTime - openedNanos >= 0;
     }
 
     void retain() {
@@ -69,35 +67,8 @@ final class Pool {
 
     /** The last user closes the connections. */
     void release() {
-        if (users.decrementAndGet() > 0) {
-            return;
-        }
-        try {
-            HttpClient.class.getMethod("shutdown").invoke(client);
-        } catch (ReflectiveOperationException e) {
-            // Before Java 21, a client ends with its selector thread, or else at some garbage collection.
-            Thread selector = executor.selector;
-            if (selector != null) {
-                selector.interrupt();
-            }
-        }
-    }
-
-    /**
-     * No body handler blocks, so the selector thread runs them and saves a thread switch.
-     *
-     * <p>The JDK keeps the executor until its client is unreachable, so the executor must not refer to the pool.
-     */
-    private static final class InPlace implements Executor {
-        private volatile @Nullable Thread selector;
-
-        @Override
-        public void execute(Runnable task) {
-            if (selector == null
-                    && Thread.currentThread().getClass().getModule().equals(HttpClient.class.getModule())) {
-                selector = Thread.currentThread();
-            }
-            task.run();
+        if (users.decrementAndGet() == 0) {
+            client.shutdown();
         }
     }
 }

@@ -4,8 +4,8 @@ import java.net.ConnectException;
 import java.net.http.HttpClient;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.BiPredicate;
 import java.util.function.Consumer;
 import java.util.function.LongSupplier;
@@ -14,12 +14,9 @@ import org.jspecify.annotations.Nullable;
 
 /** A client's connection pools. Renewals and releases have separate pools, so waiters cannot take their connections. */
 final class Pools {
-    private static final int SILENCE_DOUBLINGS_MAX = 4;
-
     private final Consumer<HttpClient.Builder> customizer;
     private final LongSupplier nanoClock;
     private final Map<Key, Pool> pools = new HashMap<>();
-    private final Map<Key, Integer> openedSinceResponse = new ConcurrentHashMap<>();
     private final boolean hasProxy;
     private @Nullable SSLContext context;
     private boolean isClosed;
@@ -60,7 +57,7 @@ final class Pools {
         if (isClosed) {
             throw new ConnectException("the client is closed");
         }
-        if (context != current) {
+        if (!Objects.equals(context, current)) {
             context = current;
             retireAll();
         }
@@ -71,8 +68,7 @@ final class Pools {
 
     /** Retires the lane's pools that may be why a try from that time has failed. */
     void retire(Lane lane, long nanoTime) {
-        retireIf((key, pool) ->
-                key.equals(new Key(lane, key.route())) && pool.mayHaveFailedTryFrom(nanoTime, silenceMs(key)));
+        retireIf((key, pool) -> key.equals(new Key(lane, key.route())) && pool.mayHaveFailedTryFrom(nanoTime));
     }
 
     /** Retires the pools of a route that is no longer used. Each has a thread. */
@@ -80,19 +76,9 @@ final class Pools {
         retireIf((key, pool) -> key.route().equals(route));
     }
 
-    void noteResponse() {
-        openedSinceResponse.clear();
-    }
-
     synchronized void close() {
         isClosed = true;
         retireAll();
-    }
-
-    /** Java 17 cannot end the thread of a pool that never connected, so each such pool gets twice the time. */
-    private long silenceMs(Key key) {
-        int replaced = openedSinceResponse.getOrDefault(key, 1) - 1;
-        return Transport.RESPONSE_MAX_MS << Math.min(replaced, SILENCE_DOUBLINGS_MAX);
     }
 
     private void retireAll() {
@@ -117,7 +103,6 @@ final class Pools {
         if (pool == null) {
             pool = new Pool(builder -> configure(builder, key.route()), nanoClock);
             pools.put(key, pool);
-            openedSinceResponse.put(key, openedSinceResponse.getOrDefault(key, 0) + 1);
         }
         return pool;
     }

@@ -1,5 +1,6 @@
 package holdfast.client.internal.http;
 
+import static holdfast.testbed.Waiting.eventually;
 import static java.util.concurrent.TimeUnit.SECONDS;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
@@ -22,12 +23,16 @@ class PoolsTest {
     final HttpRequest refused = HttpRequest.newBuilder(URI.create("http://" + Sandbox.freeAddress()))
             .build();
 
-    /** On Java 17, each such pool leaves a thread behind until a garbage collection. */
     @Test
-    void poolsWithoutAResponseAreReplacedLessAndLessOftenUntilOneArrives() {
-        assertThat(Stream.generate(this::secondsUntilReplaced).limit(6)).containsExactly(7, 13, 25, 49, 97, 97);
-        pools.noteResponse();
-        assertThat(secondsUntilReplaced()).isEqualTo(7);
+    void aPoolWithoutAResponseIsReplacedAfterSixSeconds() {
+        assertThat(Stream.generate(this::secondsUntilReplaced).limit(3)).containsExactly(7, 7, 7);
+    }
+
+    @Test
+    void aReplacedPoolThatNeverConnectedLeavesNoThread() {
+        Pool pool = current();
+        secondsUntilReplaced();
+        eventually(() -> pool.client().isTerminated());
     }
 
     private int secondsUntilReplaced() {
