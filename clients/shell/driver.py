@@ -18,7 +18,7 @@ def emit(event: str, **fields: object) -> None:
     os.write(1, json.dumps({"event": event, **fields}).encode() + b"\n")
 
 
-def report(script: "subprocess.Popen[bytes]") -> None:
+def report(script: subprocess.Popen[bytes]) -> None:
     """Translates what the script does into events. Its output ends only when the job has ended too."""
     assert script.stdout and script.stderr
     if fence := script.stdout.readline():

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import redis
 from redis.backoff import NoBackoff
@@ -19,7 +19,6 @@ from redis.retry import Retry
 
 PATIENCE_S = 90
 MASTER = "mymaster"
-T = TypeVar("T")
 
 
 class Address(NamedTuple):
@@ -36,7 +35,7 @@ class Address(NamedTuple):
             return client.execute_command(*command)
 
 
-def eventually(what: str, attempt: Callable[[], T | None]) -> T:
+def eventually[T](what: str, attempt: Callable[[], T | None]) -> T:
     """Polls `attempt` and returns its first truthy result. Keeps polling if a server does not respond."""
     deadline = time.monotonic() + PATIENCE_S
     while time.monotonic() < deadline:

@@ -12,7 +12,7 @@ from servers import PATIENCE_S
 
 @dataclass
 class Hold:
-    client: "Contender"
+    client: Contender
     asked_at: float
     granted_at: float
     # When the release began, or else the earliest time at which the TTL can end.

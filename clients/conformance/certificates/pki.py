@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 import subprocess
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 CONFIG = """
@@ -114,4 +114,4 @@ class Pki:
 
 
 def _date(days_from_now: int) -> str:
-    return (datetime.now(timezone.utc) + timedelta(days=days_from_now)).strftime("%y%m%d%H%M%SZ")
+    return (datetime.now(UTC) + timedelta(days=days_from_now)).strftime("%y%m%d%H%M%SZ")

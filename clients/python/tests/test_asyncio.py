@@ -2,7 +2,6 @@
 
 import asyncio
 import gc
-import sys
 
 import pytest
 
@@ -46,7 +45,7 @@ async def test_a_loss_cancels_the_body_and_leaves_the_task_usable(locks, name, c
             await forever()
     async with await locks.aio.try_lock(name):
         assert await locks.aio.try_lock(name) is None
-    assert sys.version_info < (3, 11) or not asyncio.current_task().cancelling()
+    assert not asyncio.current_task().cancelling()
 
 
 @in_loop
@@ -67,7 +66,6 @@ async def test_a_loss_does_not_hide_the_bodys_error(locks, name, clock):
     assert ending(locks, name) == ending(locks, f"{name}/inner") == "released"
 
 
-@pytest.mark.skipif(sys.version_info < (3, 11), reason="tasks do not count their cancellations")
 @in_loop
 async def test_a_loss_does_not_swallow_another_cancellation(locks, name, clock):
     async def work():

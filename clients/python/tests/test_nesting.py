@@ -1,7 +1,6 @@
 """Locks inside locks: a wait for one's own hold, reentry, and who counts as one party."""
 
 import asyncio
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -106,8 +105,6 @@ async def awaited_later(call):
 
 
 async def in_asyncio_task_group(call):
-    if sys.version_info < (3, 11):
-        pytest.skip("asyncio has no task groups")
     async with asyncio.TaskGroup() as group:
         group.create_task(call())
 

@@ -116,7 +116,7 @@ class BadClients:
                 if random.random() < 0.5:
                     await asyncio.wait_for(reader.read(), 3)
                 writer.close()
-            except (OSError, asyncio.TimeoutError):
+            except OSError:
                 pass
             await asyncio.sleep(random.uniform(0, 0.2))
 

@@ -39,7 +39,7 @@ class Program(KubeletTest):
 
     def test_a_node_serves_with_the_charts_certificates_policy_ports_and_backups(self):
         self.helm("", *EVERYTHING)
-        self.issue("ca", "-subj", "/CN=ca")
+        self.issue("ca", "-subj", "/CN=ca", "-addext", "keyUsage=critical,keyCertSign")
         for certificate in self.get("certificates")["items"]:
             if not certificate["spec"].get("isCA"):
                 self.issue_as_asked(certificate["spec"])

@@ -73,7 +73,7 @@ class Root:
         return subprocess.run(self.command(*arguments), capture_output=True, text=True, timeout=TIMEOUT_S)
 
     @contextlib.contextmanager
-    def start(self, *arguments: str, variables: tuple[str, ...] = ()) -> Iterator["Daemon"]:
+    def start(self, *arguments: str, variables: tuple[str, ...] = ()) -> Iterator[Daemon]:
         """Runs a program until the block ends, and prints its log if the block fails."""
         command = self.command(*arguments)
         command[2:2] = variables

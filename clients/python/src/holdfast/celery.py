@@ -6,8 +6,6 @@ Tasks need nothing from here. They use the decorators of `holdfast.Client`.
 # Celery is optional, and ships no types.
 # mypy: disable-error-code="import-untyped,import-not-found", allow-subclassing-any
 
-from __future__ import annotations
-
 import logging
 from contextlib import ExitStack, suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """The client's exceptions. All can be pickled, so they work with process pools and Celery's result backends."""
 
-from __future__ import annotations
-
 from typing import Any, Literal
 
 from .models import HeldBy, parse

@@ -2,9 +2,7 @@
 
 from dataclasses import MISSING, dataclass, field, fields, is_dataclass
 from types import UnionType
-from typing import Any, TypeVar, cast, get_args, get_origin
-
-_T = TypeVar("_T")
+from typing import Any, cast, get_args, get_origin
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -197,9 +195,9 @@ class Event:
     done: bool | None = None
 
 
-def parse(model: type[_T], value: object) -> _T:
+def parse[T](model: type[T], value: object) -> T:
     """Reads decoded JSON as a model. Ignores unknown fields, and raises `ValueError` for missing or mistyped ones."""
-    return cast(_T, _convert(model, value))
+    return cast(T, _convert(model, value))
 
 
 def _convert(model: Any, value: Any) -> Any:

@@ -1,8 +1,6 @@
 """What users' type checkers see. mypy --strict checks this file, and reports an ignore that is not needed."""
 
-from typing import Literal
-
-from typing_extensions import assert_type
+from typing import Literal, assert_type
 
 import holdfast
 

@@ -4,8 +4,6 @@ Starlette, for one, drops the generator of a response without closing it, and a 
 garbage collector closes it then, and an idle process never runs that.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import time
@@ -33,7 +31,7 @@ def watch(claim: Claim) -> None:
         try:
             # The collector runs the generator's `finally` blocks, which must not delay the engine's thread.
             threads.start("holdfast-gc", _collect)
-        except (RuntimeError, MemoryError):  # There is no room for a thread, so the next such block tries again.
+        except RuntimeError, MemoryError:  # There is no room for a thread, so the next such block tries again.
             _claims_by_pid.pop(os.getpid(), None)
 
 

@@ -1,15 +1,13 @@
 """The client for asyncio."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
+from typing import Any, Concatenate, Self
 
 from .._core import queries
 from .._core.calls import Core
 from .._core.target import Target
-from .._core.tasks import Operation, T
+from .._core.tasks import Operation
 from .._core.values import Duration, seconds
 from ..errors import ClientClosed, LockBusy
 from ..models import Holder, Leader
@@ -20,13 +18,8 @@ from .options import options_in
 from .waiting import current_caller, run
 from .watch import AsyncWatch
 
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
-P = ParamSpec("P")
-
-
-def _method(
+def _method[**P, T](
     query: Callable[Concatenate[Core, P], Operation[T]],
 ) -> Callable[Concatenate[AsyncClient, P], Coroutine[Any, Any, T]]:
     async def method(self: AsyncClient, /, *args: P.args, **kwargs: P.kwargs) -> T:

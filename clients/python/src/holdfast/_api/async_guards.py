@@ -1,12 +1,10 @@
 """Locks, elections and sessions for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Awaitable, Mapping
 from contextlib import AsyncExitStack, suppress
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, overload
 
 from .._core import queries
 from .._core.target import Target
@@ -20,9 +18,6 @@ from .guard import Guard, LockGuard, SessionGuard
 from .place import Place
 from .request import LockRequest
 from .waiting import Body, current_task, run, running_loop, start
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 class AsyncGuard(Guard):
@@ -86,10 +81,7 @@ class AsyncGuard(Guard):
             loop.call_soon(claim.body.cancel)
 
 
-G = TypeVar("G", bound=AsyncGuard)
-
-
-class AsyncLock(LockRequest[G]):
+class AsyncLock[G: AsyncGuard](LockRequest[G]):
     """A lock to use with `async with`, or with `acquire()` and `release()`. Tasks may share it."""
 
     _blocks_thread = False

@@ -1,12 +1,10 @@
 """The constructor and the methods without I/O that the sync and async clients share."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import typing
 from collections.abc import Callable, Iterable, Mapping
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Any, Self
 
 from .._core.target import Share, Target
 from .._core.values import Duration
@@ -14,19 +12,13 @@ from .._io.clock import now
 from .._io.runtime import Runtime, Source
 from .._io.settings import Settings, StrPath
 from ..models import Holder
-from .factory import LockFactory, LockType
+from .factory import LockFactory
 from .guard import SessionGuard
 from .jobs import Decorators
 from .options import names_its_options, options_in
 
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
-SessionType = TypeVar("SessionType")
-CampaignType = TypeVar("CampaignType")
-
-
-class BaseClient(Decorators, LockFactory[LockType], Generic[LockType, SessionType, CampaignType]):
+class BaseClient[LockType, SessionType, CampaignType](Decorators, LockFactory[LockType]):
     def __init__(
         self,
         endpoints: str | Iterable[str] | None = None,

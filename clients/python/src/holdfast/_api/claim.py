@@ -1,7 +1,5 @@
 """A claim is the result of one acquire. Reentrant claims share a hold, and the last one to close releases it."""
 
-from __future__ import annotations
-
 import _thread
 import asyncio
 import itertools

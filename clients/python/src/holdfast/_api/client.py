@@ -1,16 +1,14 @@
 """The synchronous client."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
+from typing import Any, Concatenate, Self
 
 from .._core import queries
 from .._core.calls import Core
 from .._core.target import Target
-from .._core.tasks import Operation, T
+from .._core.tasks import Operation
 from .._core.values import Duration, seconds
 from .._io.holders import Caller
 from ..errors import ClientClosed, LockBusy
@@ -23,13 +21,8 @@ from .options import names_its_options, options_in
 from .sync_guards import Held, Leadership, Lock, Session
 from .watch import Watch
 
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
-P = ParamSpec("P")
-
-
-def _method(query: Callable[Concatenate[Core, P], Operation[T]]) -> Callable[Concatenate[Client, P], T]:
+def _method[**P, T](query: Callable[Concatenate[Core, P], Operation[T]]) -> Callable[Concatenate[Client, P], T]:
     def method(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         with completion.noting_close():
             engine = self._source().engine()

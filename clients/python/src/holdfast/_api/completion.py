@@ -1,7 +1,5 @@
 """Decides whether leaving a block completes its `once` run. When in doubt, the run is left to be repeated."""
 
-from __future__ import annotations
-
 import inspect
 import signal
 import traceback

@@ -1,7 +1,5 @@
 """Rejects a decorator that would not protect the work."""
 
-from __future__ import annotations
-
 import asyncio
 import concurrent.futures
 import contextlib
@@ -13,12 +11,10 @@ import re
 import weakref
 from collections.abc import Callable
 from types import CellType, CodeType, FrameType
-from typing import Any, TypeVar
+from typing import Any
 
 from .._io.log import log
 from .place import caller_frames
-
-T = TypeVar("T")
 
 _NO_PARENTHESES = 'the decorator needs the name of a lock, as in @locks.singleton("nightly-report")'
 _GENERATOR = (
@@ -69,7 +65,7 @@ def is_async(function: Callable[..., Any]) -> bool:
     return any(map(inspect.iscoroutinefunction, _entries(function)))
 
 
-def finished(result: T) -> T:
+def finished[T](result: T) -> T:
     """Rejects a coroutine or generator returned by the job, because it would run after the release."""
     if inspect.iscoroutine(result):
         result.close()

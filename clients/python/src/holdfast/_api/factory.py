@@ -1,9 +1,7 @@
 """The `lock` method, shared by clients and sessions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from .._core.target import AUTO
 from .._core.values import Duration
@@ -11,10 +9,8 @@ from ..models import Holder
 from .guard import SessionGuard
 from .options import names_its_options, options_in
 
-LockType = TypeVar("LockType")
 
-
-class LockFactory(Generic[LockType]):
+class LockFactory[LockType]:
     @names_its_options
     def lock(
         self,

@@ -1,7 +1,5 @@
 """The non-blocking parts shared by sync and async guards."""
 
-from __future__ import annotations
-
 import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -133,8 +131,7 @@ class Guard:
                 raise lost from None
             elif not isinstance(body_error, LockLost):
                 log.warning("%s", lost)
-                if hasattr(body_error, "add_note"):
-                    body_error.add_note(f"Also: {lost}")
+                body_error.add_note(f"Also: {lost}")
 
 
 class LockGuard(Guard):

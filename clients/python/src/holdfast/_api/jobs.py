@@ -1,13 +1,11 @@
 """Decorators that run a function under a lock."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable, Coroutine, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
-from typing import Any, ParamSpec, Protocol, TypeVar, overload
+from typing import Any, Protocol, overload
 
 from .._core.target import AUTO, Target, interval
 from .._core.values import Duration
@@ -22,8 +20,6 @@ from .options import names_its_options, options_in
 from .picklable import PicklableJob
 from .sync_guards import Held, Lock
 
-P = ParamSpec("P")
-R = TypeVar("R")
 JobName = str | Callable[..., str]
 
 _current: ContextVar[Held | AsyncHeld] = ContextVar("holdfast.current")
@@ -40,11 +36,11 @@ class SkippingDecorator(Protocol):
     """The decorated function returns None when its run is skipped."""
 
     @overload
-    def __call__(
+    def __call__[**P, R](
         self, function: Callable[P, Coroutine[Any, Any, R]], /
     ) -> Callable[P, Coroutine[Any, Any, R | None]]: ...
     @overload
-    def __call__(self, function: Callable[P, R], /) -> Callable[P, R | None]: ...
+    def __call__[**P, R](self, function: Callable[P, R], /) -> Callable[P, R | None]: ...
 
 
 class Decorators:
@@ -107,7 +103,7 @@ class Decorators:
         return _Job(self._source, name, options_in(locals()), (LockBusy, AlreadyDone))
 
     @names_its_options
-    def locked(
+    def locked[**P, R](
         self,
         name: JobName,
         *,

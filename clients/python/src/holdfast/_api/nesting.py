@@ -1,7 +1,5 @@
 """Tracks the claims that enclose a call, to allow reentry and detect self-deadlock."""
 
-from __future__ import annotations
-
 import math
 import threading
 import weakref

@@ -1,7 +1,5 @@
 """Matches a `release()` or block exit to its claim when several callers share one lock object."""
 
-from __future__ import annotations
-
 import weakref
 
 from .._io.log import log

@@ -1,17 +1,13 @@
 """The options of an acquire."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 from collections.abc import Callable
-from typing import Any, TypedDict, TypeVar, cast
+from typing import Any, TypedDict, cast
 
 from .._core.values import Duration
 from ..models import Holder
 from .guard import SessionGuard
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 # Maps option names from redis-py, kazoo and threading to ours.
 _OUR_NAMES = {
@@ -48,7 +44,7 @@ def options_in(arguments: dict[str, Any]) -> dict[str, Any]:
     return {name: value for name, value in arguments.items() if name in LockOptions.__optional_keys__}
 
 
-def names_its_options(method: F) -> F:
+def names_its_options[F: Callable[..., Any]](method: F) -> F:
     """Makes an unknown keyword argument raise an error that lists the valid options."""
     known = list(inspect.signature(method).parameters)[1:]
 

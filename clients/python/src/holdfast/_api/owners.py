@@ -5,8 +5,6 @@ ones. The main thread uses the process's label without a number, which programs 
 that label too, so the main thread switches to numbered owners once a deadlock has shown that they do.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Makes the result of `locks.once(...)(function)` picklable."""
 
-from __future__ import annotations
-
 import functools
 import pkgutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Identifies who makes a call. The thread is not enough, because unrelated requests share the threads of a pool."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import sys
@@ -72,7 +70,7 @@ class Place:
             if is_same_thread:
                 return outer.pool_job == inner.worker.pool_job or bool(inner.task)
             # A thread gets a context from a caller that waits for it, unless Python gives one to every thread.
-            return not getattr(sys.flags, "thread_inherit_context", False)
+            return not sys.flags.thread_inherit_context
         if not (task := self.task):
             return False
         # Every task and callback inherits a context, even one that runs in the background.

@@ -1,12 +1,10 @@
 """The non-blocking parts shared by sync and async lock objects."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from .._core.target import Target
 from .._core.values import Duration, seconds
@@ -20,10 +18,8 @@ from .owners import with_default_owner
 from .place import Place
 from .waiting import current_caller
 
-G = TypeVar("G", bound=Guard)
 
-
-class LockRequest(Generic[G]):
+class LockRequest[G: Guard]:
     """Each `with` and `acquire()` is a new attempt, so threads and tasks that share the object exclude each other."""
 
     _blocks_thread: bool

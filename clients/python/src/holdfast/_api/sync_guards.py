@@ -1,12 +1,10 @@
 """Locks, elections and sessions for synchronous code."""
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Mapping
 from contextlib import ExitStack, suppress
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Literal, Self, overload
 
 from .._core import queries
 from .._core.target import Target
@@ -19,9 +17,6 @@ from .guard import Guard, LockGuard, SessionGuard
 from .place import Place
 from .request import LockRequest
 from .transactions import warn_if_uncommitted
-
-if TYPE_CHECKING:
-    from typing_extensions import Self
 
 
 class SyncGuard(Guard):
@@ -51,10 +46,7 @@ class SyncGuard(Guard):
             self.release(done=completion.completes_run(self._claim, error))
 
 
-G = TypeVar("G", bound=SyncGuard)
-
-
-class Lock(LockRequest[G]):
+class Lock[G: SyncGuard](LockRequest[G]):
     """A lock to use in `with`, or with `acquire()` and `release()`. Threads may share it."""
 
     _blocks_thread = True

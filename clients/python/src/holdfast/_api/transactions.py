@@ -1,7 +1,5 @@
 """Warns when a lock is released inside a Django transaction. Needs no setup, and does not import Django."""
 
-from __future__ import annotations
-
 import sys
 import warnings
 

@@ -4,8 +4,6 @@ After `if locks.try_lock(name): work()`, the guard is gone before the work begin
 it. Nothing can release that hold any more, and a later attempt fails rather than finding the lock busy forever.
 """
 
-from __future__ import annotations
-
 import os
 import warnings
 from weakref import WeakValueDictionary

@@ -1,15 +1,12 @@
 """Lets an asyncio task wait for the engine."""
 
-from __future__ import annotations
-
 import asyncio
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from typing import Any
 
-from .._core.tasks import Operation, T, Task
+from .._core.tasks import Operation, Task
 from .._io.engine import SLEEP_MAX, Engine
 from .._io.holders import Caller
 
@@ -17,7 +14,7 @@ from .._io.holders import Caller
 _CHECK_PAUSE_MAX = 8.0
 
 
-async def run(
+async def run[T](
     engine: Engine, operation: Operation[T], *, shielded: bool = False, check: Callable[[], object] | None = None
 ) -> T:
     """Awaits an operation. Cancelling the caller cancels it, unless it is `shielded`. So does an error of `check`."""
@@ -90,16 +87,13 @@ class Body:
         self.needs_lock = True
         self._task = task
         self.is_cancelled = False
-        if sys.version_info >= (3, 11):
-            self._earlier_cancellations = task.cancelling()
+        self._earlier_cancellations = task.cancelling()
 
     def cancel(self) -> None:
         if self.needs_lock and not self.is_cancelled:
             self.is_cancelled = self._task.cancel()
 
     def uncancel(self) -> bool:
-        """Withdraws our cancellation. Returns whether it was the only one, which Python 3.10 has to assume."""
+        """Withdraws our cancellation. Returns whether it was the only one."""
         self.needs_lock = False
-        if sys.version_info >= (3, 11):
-            return self.is_cancelled and self._task.uncancel() <= self._earlier_cancellations
-        return self.is_cancelled
+        return self.is_cancelled and self._task.uncancel() <= self._earlier_cancellations

@@ -1,7 +1,5 @@
 """Iterators over events."""
 
-from __future__ import annotations
-
 import weakref
 
 from .._core.events import EventStream

@@ -5,8 +5,6 @@ when its node is no longer ready. The previous request stays open briefly, becau
 place in the queue. Only the response to the newest request is used.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Retries a request on each endpoint in turn until one responds. Every API request is safe to retry."""
 
-from __future__ import annotations
-
 import math
 from collections import deque
 from collections.abc import Callable
@@ -11,7 +9,7 @@ from random import Random
 from ..errors import Unreachable
 from ..models import Fenced
 from .limits import DESCRIPTORS_MAX, Limits
-from .tasks import Operation, Scheduler, T, Task, Wait
+from .tasks import Operation, Scheduler, Task, Wait
 from .wire import Exchange, Failure, Json, LookupPending, Request
 
 # A node responds within 5 s whatever happens to the cluster. A frozen one does not, so the first try is shorter.
@@ -61,7 +59,7 @@ class Core(Scheduler):
         self._probe_misses = 0
         self._probe_misses_expiry = -math.inf
 
-    def call(
+    def call[T](
         self, request: Request, read: Callable[[Json], T], retries: Retries | None = None
     ) -> Operation[tuple[float, T]]:
         """Returns the send time of the successful request, and its response. Raises `Refused` or `Unreachable`."""
@@ -73,7 +71,9 @@ class Core(Scheduler):
             except Failure as failure:
                 yield from retries.after(node, failure)
 
-    def call_hedged(self, request: Request, read: Callable[[Json], T], retries: Retries) -> Operation[tuple[float, T]]:
+    def call_hedged[T](
+        self, request: Request, read: Callable[[Json], T], retries: Retries
+    ) -> Operation[tuple[float, T]]:
         """Like `call`, but hedged: also tries the next endpoint after at most a third of the remaining time.
 
         The older tries stay open and the first response counts, because the cluster may be merely slow.
@@ -106,7 +106,7 @@ class Core(Scheduler):
         finally:
             self.cancel(*tries)
 
-    def ask(
+    def ask[T](
         self,
         node: int,
         request: Request,

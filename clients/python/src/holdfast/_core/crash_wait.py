@@ -8,8 +8,6 @@ so it has nothing to release if it is cancelled.
 The holder of such a call renews early, so that the other machines can skip the job soon.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from ..errors import LockBusy, Unreachable

@@ -1,7 +1,5 @@
 """A stream of events that continues at another node when it breaks."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

@@ -4,8 +4,6 @@ A `Hold` exists before its first request. So `abandon` can undo an acquire at an
 interrupted just as the grant arrived.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from contextlib import suppress
@@ -116,7 +114,7 @@ class Hold:
             try:
                 request = self.target.release(self.token, self.grant.session_id, done=done)
                 yield from self._core.call(request, self.target.read_release)
-            except (Unreachable, MemoryError):
+            except Unreachable, MemoryError:
                 self._clean_up(done=done)
                 raise
             except Refused as refusal:
@@ -177,7 +175,7 @@ class Hold:
             # The other candidate may lead already, so this one must not continue.
             yield from self.abandon()
             raise
-        except (Refused, TypeError, ValueError):
+        except Refused, TypeError, ValueError:
             self.is_releasing = False
             self._start_renewing(self._core.now)
             raise
@@ -344,7 +342,7 @@ class Hold:
                 if refusal.code != "not_holder" or not may_be_early:
                     return
                 may_be_early = False
-            except (Unreachable, MemoryError):
+            except Unreachable, MemoryError:
                 if not self.session or self.session.lease.ending(core.now):
                     return
             finally:

@@ -5,8 +5,6 @@ the last successful request was sent, minus a margin for stopping and for clock 
 is final, even if a renewal succeeds later.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import Literal

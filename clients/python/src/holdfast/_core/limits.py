@@ -1,10 +1,8 @@
 """Limits the acquires in flight, so that many waiters still leave file descriptors for the renewals."""
 
-from __future__ import annotations
-
 from weakref import WeakValueDictionary
 
-from .tasks import Operation, Signal, T, Wait
+from .tasks import Operation, Signal, Wait
 
 DESCRIPTORS_MIN = 32
 DESCRIPTORS_MAX = 32_768
@@ -37,7 +35,7 @@ class Semaphore:
         self.queue: dict[Signal, None] = {}
         self._free = permits
 
-    def run(self, operation: Operation[T], *, until: float) -> Operation[T | None]:
+    def run[T](self, operation: Operation[T], *, until: float) -> Operation[T | None]:
         """Runs the operation with a permit. Returns None if there was none in time."""
         turn = Signal()
         self.queue[turn] = None

@@ -1,13 +1,11 @@
 """Requests that involve no lease. Both clients expose the public ones as methods."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 
 from ..models import AttemptStatus, Election, History, Leader, LockInfo, LockPage, SessionInfo, SessionPage, parse
 from .calls import FIRST_TIMEOUT, PROBE_EVERY, TIMEOUT_MAX, Core, Retries
-from .tasks import Operation, T
+from .tasks import Operation
 from .values import Duration, seconds, whole_ms
 from .wire import Json, Request, named_path, post, with_query
 
@@ -121,11 +119,11 @@ def cluster(core: Core) -> Operation[dict[str, Any]]:
     return (yield from core.call(Request("/v1/cluster"), read))[1]
 
 
-def field_of(core: Core, request: Request, field: str, model: type[T]) -> Operation[T]:
+def field_of[T](core: Core, request: Request, field: str, model: type[T]) -> Operation[T]:
     return (yield from core.call(request, lambda response: parse(model, response.get(field))))[1]
 
 
-def _read(core: Core, path: str, model: type[T]) -> Operation[T]:
+def _read[T](core: Core, path: str, model: type[T]) -> Operation[T]:
     return (yield from core.call(Request(path), lambda response: parse(model, response)))[1]
 
 

@@ -1,7 +1,5 @@
 """Validates what the caller wants to acquire (locks, a leadership or a session) and builds the requests for it."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Iterable, Mapping

@@ -3,19 +3,15 @@
 An operation is a generator that yields what it waits for. It needs no event loop, so tests run it on virtual time.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import math
 from collections import deque
 from collections.abc import Callable, Generator
 from contextlib import suppress
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from ..errors import ClientClosed, HoldfastError
-
-T = TypeVar("T")
 
 
 class Signal:
@@ -40,10 +36,10 @@ class Wait:
         self.until = until
 
 
-Operation = Generator[Wait, None, T]
+type Operation[T] = Generator[Wait, None, T]
 
 
-class Task(Signal, Generic[T]):
+class Task[T](Signal):
     """An operation and its outcome. It fires when it ends."""
 
     value: T
@@ -90,10 +86,10 @@ class Scheduler:
         self._timers: list[tuple[float, int, Task[Any], Wait]] = []
         self._order = itertools.count()
 
-    def spawn(self, operation: Operation[T]) -> Task[T]:
+    def spawn[T](self, operation: Operation[T]) -> Task[T]:
         return self.start(Task(operation))
 
-    def start(self, task: Task[T]) -> Task[T]:
+    def start[T](self, task: Task[T]) -> Task[T]:
         self._suspend(task, Wait(until=self.now))
         return task
 

@@ -1,7 +1,5 @@
 """Parses and validates durations and names."""
 
-from __future__ import annotations
-
 import math
 import re
 from datetime import timedelta

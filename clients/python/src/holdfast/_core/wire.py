@@ -1,7 +1,5 @@
 """Requests, and what their responses mean."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -10,7 +8,7 @@ from urllib.parse import quote, urlencode
 
 from ..errors import AccessDenied, AlreadyDone, Deadlock, LockBusy, Refused, WaitTimeout, WrongCluster
 from ..models import parse
-from .tasks import Signal, T
+from .tasks import Signal
 from .values import checked_name
 
 Json = dict[str, Any]
@@ -129,7 +127,7 @@ class Exchange(Signal):
             self.failure = failure
             self.fire()
 
-    def result(self, read: Callable[[Json], T]) -> T:
+    def result[T](self, read: Callable[[Json], T]) -> T:
         """Returns the success, or raises `Refused` or `Failure`. `read` raises `ValueError` for a wrong response."""
         if self.failure:
             raise self.failure

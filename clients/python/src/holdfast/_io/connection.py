@@ -1,7 +1,5 @@
 """One HTTP/1.1 connection on a non-blocking socket. h11 writes and parses the protocol."""
 
-from __future__ import annotations
-
 import os
 import socket
 import ssl

@@ -1,22 +1,17 @@
 """API keys and identity tokens, and files that are read again when they change, so that they can rotate."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from . import clock
-
-T = TypeVar("T")
 
 _RETRY_AFTER = 1.0
 _KEY_OR_TOKEN = re.compile(r"hfk_[!-~]+|eyJ[\w-]+\.[\w-]+\.[\w-]+", re.ASCII)
 
 
-class Reloading(Generic[T]):
+class Reloading[T]:
     """A value made from files. While changed files are unusable, the last good value stays, and `problem` says why."""
 
     def __init__(self, files: Sequence[Path], load: Callable[[], T]) -> None:

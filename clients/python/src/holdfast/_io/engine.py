@@ -6,8 +6,6 @@ An error in the thread, such as a `MemoryError`, can leave the core half updated
 ends its calls and leases without sending anything, and `Runtime` starts a successor for the next call.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import sys
@@ -23,7 +21,7 @@ from random import SystemRandom
 from typing import Any, Protocol
 
 from .._core.calls import Config, Core
-from .._core.tasks import Operation, T, Task, Wait, describe
+from .._core.tasks import Operation, Task, Wait, describe
 from .._core.wire import Exchange
 from ..errors import ClientClosed
 from . import threads
@@ -83,17 +81,19 @@ class Engine:
         else:
             self._transport.wake()
 
-    def submit(self, task: Task[T], on_done: Callable[[], object]) -> None:
+    def submit[T](self, task: Task[T], on_done: Callable[[], object]) -> None:
         if self.is_inherited:
             raise ClientClosed("this object belongs to the parent process; ask the client for a new one")
         task.listeners[self] = partial(self._wake_caller, task)
         self._callers[task] = on_done
         self.post(task)
 
-    def cancel(self, task: Task[T]) -> None:
+    def cancel[T](self, task: Task[T]) -> None:
         self.post(lambda: self.core.cancel(task))
 
-    def run(self, operation: Operation[T], *, shielded: bool = False, check: Callable[[], object] | None = None) -> T:
+    def run[T](
+        self, operation: Operation[T], *, shielded: bool = False, check: Callable[[], object] | None = None
+    ) -> T:
         """Blocks until the operation ends. An interrupt or an error from `check` cancels it unless it is `shielded`."""
         task, (on_done, wait) = Task(operation), threads.new_signal()
         task.is_cancellable = not shielded

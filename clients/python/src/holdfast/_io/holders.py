@@ -1,7 +1,5 @@
 """Tracks the users of each hold, and cleans up holds when the client closes or the process exits."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field

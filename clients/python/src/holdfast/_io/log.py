@@ -1,7 +1,5 @@
 """The package's logger. The engine logs in the background, so that a slow handler cannot delay renewals."""
 
-from __future__ import annotations
-
 import logging
 from collections import deque
 from collections.abc import Callable
@@ -46,7 +44,7 @@ class BackgroundLog:
             return False
         try:
             threads.start("holdfast-log", self._write)
-        except (RuntimeError, MemoryError):  # The interpreter is exiting, or has no room for a thread.
+        except RuntimeError, MemoryError:  # The interpreter is exiting, or has no room for a thread.
             self._write()
         return True
 

@@ -4,8 +4,6 @@ OpenSSL silently skips a block after a byte order mark, a missing newline or app
 revocation list. This parser finds every block, or fails.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import codecs

@@ -4,8 +4,6 @@ An acquire needs a fresh lookup, because a remembered address may now belong to 
 slow DNS, so they fall back to the last known addresses.
 """
 
-from __future__ import annotations
-
 import math
 import socket
 from collections.abc import Callable, Sequence

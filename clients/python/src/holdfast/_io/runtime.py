@@ -1,7 +1,5 @@
 """Gives a client an engine in each process that uses it, and handles fork and exit."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import weakref

@@ -1,7 +1,5 @@
 """A client's settings. Arguments override the environment, and an empty variable counts as unset."""
 
-from __future__ import annotations
-
 import ipaddress
 import os
 import re

@@ -1,16 +1,13 @@
 """Loads a certificate directory into a TLS context, checks revocations and explains handshake failures."""
 
-from __future__ import annotations
-
 import os
 import ssl
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from . import pem
 from .credentials import Reloading
@@ -64,7 +61,7 @@ class Tls:
     def revocation(self, socket: ssl.SSLSocket) -> str | None:
         """Says which certificate of the node's chain is revoked. Call it after the handshake."""
         try:
-            chain = [Certificate.parse(der) for der in _chain_of_peer(socket)] if self._directory else []
+            chain = [Certificate.parse(der) for der in socket.get_unverified_chain()] if self._directory else []
         except ValueError:
             return "the node presented a damaged certificate (its tls.crt)"
         if revoked := next((it for it in chain if it in self._revoked), None):
@@ -155,13 +152,6 @@ def _as_file(text: str) -> Iterator[str]:
             yield os.path.join(private, "key")
 
 
-def _chain_of_peer(socket: Any) -> list[bytes]:
-    """The method is public only from Python 3.13 on, and not at all on gevent's sockets."""
-    if chain := getattr(socket._sslobj, "get_unverified_chain", None):
-        return [ssl.PEM_cert_to_DER_cert(it.public_bytes()) for it in chain()]
-    return [socket.getpeercert(binary_form=True)]
-
-
 def _date_problem(certificates: list[Certificate]) -> str | None:
-    now = datetime.now(timezone.utc)
+    now = datetime.now(UTC)
     return next(filter(None, (it.date_problem(now) for it in certificates)), None)

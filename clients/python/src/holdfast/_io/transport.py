@@ -1,7 +1,5 @@
 """Carries the core's exchanges over pools of connections, one pool for each endpoint and kind of request."""
 
-from __future__ import annotations
-
 import _socket
 import math
 import selectors

@@ -1,10 +1,8 @@
 """The few fields of certificates and revocation lists (RFC 5280) that `ssl` does not show. OpenSSL verifies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 _INTEGER, _UTC_TIME, _SEQUENCE, _VERSION = 0x02, 0x17, 0x30, 0xA0
 _COMMON_NAME = bytes([0x55, 0x04, 0x03])
@@ -94,4 +92,4 @@ def _time(tag: int, value: bytes) -> datetime:
     if tag == _UTC_TIME:
         text = ("19" if text >= "50" else "20") + text
     month, day, hour, minute, second = (int(text[at : at + 2]) for at in range(4, 14, 2))
-    return datetime(int(text[:4]), month, day, hour, minute, second, tzinfo=timezone.utc)
+    return datetime(int(text[:4]), month, day, hour, minute, second, tzinfo=UTC)

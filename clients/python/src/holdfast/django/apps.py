@@ -3,8 +3,6 @@
 # Django is optional, and ships no types.
 # mypy: disable-error-code="import-untyped,import-not-found", allow-subclassing-any
 
-from __future__ import annotations
-
 from django.apps import AppConfig
 from django.conf import settings
 from django.core import checks

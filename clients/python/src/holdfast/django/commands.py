@@ -3,8 +3,6 @@
 # Django is optional, and ships no types.
 # mypy: disable-error-code="import-untyped,import-not-found", allow-subclassing-any
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """The real client, with a service in memory where the network would be."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import cast

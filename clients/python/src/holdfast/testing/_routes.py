@@ -1,7 +1,5 @@
 """The calls of the HTTP API that the client makes. A call that returns None waits, and is repeated."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

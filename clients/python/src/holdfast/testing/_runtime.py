@@ -1,7 +1,5 @@
 """The runtime of a fake, and what a pickle makes of it."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable
 from weakref import WeakValueDictionary

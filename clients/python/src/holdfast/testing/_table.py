@@ -1,7 +1,5 @@
 """A minimal in-memory lock table that returns the same responses as a cluster."""
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Answers the engine's exchanges from the table, on the engine's thread."""
 
-from __future__ import annotations
-
 import datetime
 import json
 import math
@@ -61,7 +59,7 @@ class MemoryTransport:
     def _follow_wall_clock(self) -> None:
         """Lets periods pass when freezegun or time-machine moves the date. freezegun hides `time.time` from threads."""
         with suppress(IndexError):  # freezegun raises it while another thread ends the freeze.
-            offset = datetime.datetime.now(datetime.timezone.utc).timestamp() - now()
+            offset = datetime.datetime.now(datetime.UTC).timestamp() - now()
             if (jump := offset - self._wall_offset) > _JUMP_MIN:
                 self._table.skip(jump)
             self._wall_offset = offset
