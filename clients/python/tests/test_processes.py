@@ -131,7 +131,8 @@ def test_a_signal_handler_that_runs_in_the_engines_greenlet_stops_the_process(py
         try:
             time.sleep({PATIENCE})
         finally:
-            time.sleep(0)  # The application cleans up, and the interrupted greenlet is collected meanwhile.
+            gc.collect()  # The application cleans up, with collections before and after the hub runs again.
+            time.sleep(0)
             gc.collect()
     """
     assert python(code, first=patch).wait() == status

@@ -1,7 +1,5 @@
 """Starts threads and waits for them, whatever gevent or eventlet has patched."""
 
-from __future__ import annotations
-
 import importlib
 import sys
 import threading
@@ -31,8 +29,17 @@ def _run(function: Callable[[], object]) -> None:
         if greenlet and (main := greenlet.getcurrent().parent) is not None:
             while main.parent is not None:
                 main = main.parent
-            with suppress(greenlet.GreenletExit):  # Only the garbage collector resumes this greenlet, to end it.
+            _resume_later(greenlet.getcurrent())
+            with suppress(greenlet.GreenletExit):  # The process may exit before the hub runs again.
                 main.throw(stop)
+
+
+def _resume_later(current: Any) -> None:
+    """Lets a greenlet finish. If it were collected while suspended, printing its traceback would crash Python."""
+    if (gevent := sys.modules.get("gevent.hub")) and gevent._get_hub() is current.parent:
+        current.parent.loop.run_callback(current.switch)
+    elif eventlet := sys.modules.get("eventlet.hubs"):
+        eventlet.get_hub().schedule_call_global(0, current.switch)
 
 
 def for_background(module: str, name: str) -> Any:
