@@ -46,8 +46,8 @@ fn the_binary_has_no_test_features() {
 fn a_plain_cargo_build_compiles_only_the_product() {
     let product = names_of(&["--package=holdfast"]);
     let mut others = names_of(&[]);
-    others
-        .retain(|name| !product.contains(name) && !["test-features", "futures-io"].contains(&name.as_str()));
+    let of_test_features = ["test-features", "futures-io", "cmov", "ctutils"];
+    others.retain(|name| !product.contains(name) && !of_test_features.contains(&name.as_str()));
     files::none(
         &others,
         "crates that a plain build compiles besides the product and the features of its tests",
