@@ -9,7 +9,7 @@ import pytest
 import redis
 
 from libraries.drivers import Java
-from locks import LONG_S, Settings
+from locks import Settings
 from servers import eventually
 
 pytestmark = pytest.mark.holdfast_only
@@ -31,8 +31,8 @@ def test_the_watchdog_renews_many_read_locks_while_others_wait_for_a_frozen_memb
         threading.Thread(target=list_channels, daemon=True).start()
     locks = [f"{name}:{number}" for number in range(100)]
     for _ in range(2):
-        assert leader.ask("EXPIRE", locks[0], LONG_S)
-        eventually("a renewal", lambda: leader.ask("TTL", locks[0]) <= 12)
+        assert leader.ask("EXPIRE", locks[0], 9)
+        eventually("a renewal", lambda: leader.ask("TTL", locks[0]) > 9)
         assert leader.ask("EXISTS", *locks) == len(locks)
 
 
