@@ -23,8 +23,7 @@ pub use crate::time::epoch::{Epoch, TIME_LEAD_MAX_MS};
 pub use crate::transactions::effect::{Change, Effect, End, Expiry, Refusal};
 pub use crate::transactions::key::{Blob, DATABASES, Key, KeyError};
 pub use crate::transactions::limits::{
-    COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, KEY_BYTES_DEFAULT, REMOVAL_BYTES_MAX,
-    TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
+    COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, KEY_BYTES_DEFAULT, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
 };
 pub use crate::transactions::transaction::{
     Author, CallId, ClockReading, Condition, Proposal, Step, Transaction, TransactionId, Verdict,

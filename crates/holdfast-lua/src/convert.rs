@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use holdfast_redis::{
-    COMMAND_BYTES_MAX, ErrorReply, ParseError, Protocol, REPLY_BYTES_MAX, Reply, format_double,
+    COMMAND_BYTES_MAX, ErrorReply, LARGE_SCRIPT_BYTES_MAX, ParseError, Protocol, REPLY_BYTES_MAX, Reply,
+    format_double,
 };
 use mlua::{IntoLua, Lua, LuaString, MultiValue, Table, Value};
 
@@ -25,7 +26,12 @@ pub(crate) fn to_command(parts: &MultiValue) -> Result<Vec<Bytes>, Reply> {
             _ => return Err(Reply::error("ERR Lua redis lib command arguments must be strings or integers")),
         };
         bytes += part.len();
-        if bytes > COMMAND_BYTES_MAX { Err(ParseError::TooManyBytes.reply()) } else { Ok(part) }
+        if bytes > LARGE_SCRIPT_BYTES_MAX {
+            return Err(Reply::error(format!(
+                "ERR the command has more than {LARGE_SCRIPT_BYTES_MAX} bytes: split it into several commands"
+            )));
+        }
+        if part.len() > COMMAND_BYTES_MAX { Err(ParseError::TooManyBytes.reply()) } else { Ok(part) }
     };
     parts.iter().map(to_part).collect()
 }

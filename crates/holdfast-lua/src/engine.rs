@@ -4,9 +4,10 @@
 //! | --- | --- | --- |
 //! | quick | scripts whose last run was short | short |
 //! | trial | the compiler, and other small scripts | short |
-//! | slow | large scripts, and each run that a short budget has stopped | long |
+//! | slow | large scripts, large calls, and each run that a short budget has stopped | long |
 //!
-//! So a renewal never waits behind a script that is known to run away.
+//! So a renewal never waits behind a script that is known to run away. A short budget also has less memory, because
+//! the length of its strings decides how long a script can run without being interrupted.
 
 use std::io;
 use std::sync::Arc;
@@ -15,14 +16,14 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use holdfast_core::keys::Draft;
 use holdfast_core::work;
-use holdfast_redis::{Environment, Eval, Reply, ScriptHost};
+use holdfast_redis::{COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, Environment, Eval, Reply, ScriptHost};
 
-use crate::sandbox::{End, MEMORY_BYTES_MAX, Run, Sandbox};
+use crate::sandbox::{End, Limits, MEMORY_BYTES_MAX, Run, Sandbox};
 use crate::script::{SCRIPT_BYTES_MAX, Script};
 use crate::worker::Worker;
 
-const SHORT_BUDGET: Duration = Duration::from_millis(5);
-const LONG_BUDGET: Duration = Duration::from_millis(500);
+const SHORT_BUDGET: Limits = Limits { time: Duration::from_millis(5), memory_bytes: 1 << 20 };
+const LONG_BUDGET: Limits = Limits { time: Duration::from_millis(500), memory_bytes: MEMORY_BYTES_MAX };
 /// How long a run may wait for the slow thread.
 const SLOW_WAIT_MAX: Duration = Duration::from_secs(3);
 /// Code without loops and calls cannot be interrupted, so only its size bounds its time.
@@ -120,13 +121,13 @@ impl Engine {
             }
             End::OutOfTime => stopped(
                 script,
-                &format!("it needs more than {} ms of processor time", LONG_BUDGET.as_millis()),
+                &format!("it needs more than {} ms of processor time", LONG_BUDGET.time.as_millis()),
             ),
             End::OutOfMemory => {
                 stopped(script, &format!("it needs more than {MEMORY_BYTES_MAX} bytes of memory"))
             }
         };
-        Outcome { must_close: run.time > 2 * LONG_BUDGET, processor_time: run.time, ..outcome }
+        Outcome { must_close: run.time > 2 * LONG_BUDGET.time, processor_time: run.time, ..outcome }
     }
 
     /// Runs `pipeline`, which calls [`Engine::eval`] several times, with a single handoff to the quick
@@ -145,19 +146,27 @@ impl Engine {
 
     async fn schedule(&self, job: &mut ScriptJob<'_>) -> Option<Run> {
         let mut run = None;
-        if job.script.is_quick() {
+        let is_small_call = !is_large(job.eval);
+        if is_small_call && job.script.is_quick() {
             // A run that is ahead in the queue may show that the script is not quick after all.
             run = job.run(&self.quick, SHORT_BUDGET, Script::is_quick).await;
         }
-        if run.is_none() && job.script.bytecode().len() <= TRIAL_BYTECODE_MAX {
+        if is_small_call && run.is_none() && job.script.bytecode().len() <= TRIAL_BYTECODE_MAX {
             run = job.run(&self.trial, SHORT_BUDGET, |_| true).await;
         }
-        if run.as_ref().is_none_or(|run| matches!(run.end, End::OutOfTime) && run.time < LONG_BUDGET) {
+        if run.as_ref().is_none_or(|run| !matches!(run.end, End::Finished(..)) && run.time < LONG_BUDGET.time)
+        {
             let queued = Instant::now();
             run = job.run(&self.slow, LONG_BUDGET, move |_| queued.elapsed() < SLOW_WAIT_MAX).await;
         }
         run
     }
+}
+
+/// Whether the keys and arguments exceed the limits of an ordinary command.
+fn is_large(eval: &Eval) -> bool {
+    eval.keys.len() + eval.arguments.len() > COMMAND_PARTS_MAX
+        || eval.keys.iter().chain(&eval.arguments).map(Bytes::len).sum::<usize>() > COMMAND_BYTES_MAX
 }
 
 fn stopped(script: &Script, why: &str) -> Outcome {
@@ -178,7 +187,7 @@ impl ScriptJob<'_> {
     async fn run(
         &mut self,
         worker: &Worker,
-        budget: Duration,
+        budget: Limits,
         is_wanted: impl FnOnce(&Script) -> bool + Send + 'static,
     ) -> Option<Run> {
         let script = self.script.clone();
@@ -189,7 +198,7 @@ impl ScriptJob<'_> {
         }
         let work = move |sandbox: &Sandbox| {
             let run = is_wanted(&script).then(|| sandbox.run(&script, &eval, host, budget))?;
-            script.set_quick(matches!(run.end, End::Finished(..)) && run.time < SHORT_BUDGET);
+            script.set_quick(matches!(run.end, End::Finished(..)) && run.time < SHORT_BUDGET.time);
             Some(run)
         };
         worker.call(self.caller, work).await

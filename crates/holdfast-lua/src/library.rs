@@ -3,12 +3,15 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use holdfast_redis::{COMMAND_PARTS_MAX, Protocol, REDIS_VERSION, ScriptHost};
+use holdfast_redis::{Protocol, REDIS_VERSION, ScriptHost};
 use mlua::chunk::Compiler;
 use mlua::{Lua, LuaString, MultiValue, Table, Value};
 
 use crate::script::sha1_hex;
 use crate::{convert, json};
+
+/// The maximum number of parts in a `redis.call`. As in Redis, all the results of one `unpack` fit.
+const CALL_PARTS_MAX: usize = 8 * 1_024;
 
 /// The state of the run in progress.
 pub(crate) struct Context {
@@ -40,7 +43,7 @@ impl SharedContext {
 pub(crate) fn globals(lua: &Lua, context: &SharedContext) -> mlua::Result<Table> {
     let native = lua.create_table()?;
     native.set("version", REDIS_VERSION)?;
-    native.set("command_parts_max", COMMAND_PARTS_MAX)?;
+    native.set("command_parts_max", CALL_PARTS_MAX)?;
     native.set("sha1_hex", lua.create_function(|_, text: LuaString| Ok(sha1_hex(&text.as_bytes())))?)?;
     native.set("json_encode", lua.create_function(json::encode)?)?;
     native.set("json_decode", lua.create_function(json::decode)?)?;

@@ -15,8 +15,8 @@ use crate::convert;
 use crate::library::{self, Context, SharedContext};
 use crate::script::Script;
 
-/// The memory of one run, its garbage included.
-pub(crate) const MEMORY_BYTES_MAX: usize = 1_024 * 1_024;
+/// The most memory that any run gets, its garbage included.
+pub(crate) const MEMORY_BYTES_MAX: usize = 4 * 1_024 * 1_024;
 /// More garbage than this is collected between two runs.
 const GARBAGE_BYTES_MAX: usize = 512 * 1_024;
 /// Limits on the number and size of cached scripts. Their total is far below [`GARBAGE_BYTES_MAX`].
@@ -36,6 +36,14 @@ pub(crate) struct Sandbox {
     /// The newest first.
     loaded: RefCell<VecDeque<(Script, Function)>>,
     empty_bytes: usize,
+}
+
+/// What one run may use.
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    /// Processor time.
+    pub(crate) time: Duration,
+    pub(crate) memory_bytes: usize,
 }
 
 pub(crate) struct Run {
@@ -78,11 +86,15 @@ impl Sandbox {
         Ok(Self { lua, globals, xpcall, note_line, context, budget, loaded: RefCell::default(), empty_bytes })
     }
 
-    pub(crate) fn run(&self, script: &Script, eval: &Eval, host: Box<ScriptHost>, limit: Duration) -> Run {
+    pub(crate) fn run(&self, script: &Script, eval: &Eval, host: Box<ScriptHost>, limits: Limits) -> Run {
         self.context.begin(Context { host, protocol: Protocol::Resp2, failed_line: None });
-        self.budget.replace(Budget::start(limit));
-        let returned = self.call(script, eval);
+        self.budget.replace(Budget::start(limits.time));
+        let memory_before = self.lua.used_memory();
+        let returned = self.call(script, eval, memory_before + limits.memory_bytes);
         self.limit_memory(0);
+        // `unpack` and `redis.call` fail with an ordinary error if their stack cannot grow, which more memory would fix.
+        let may_need_more = limits.memory_bytes < MEMORY_BYTES_MAX
+            && self.lua.used_memory() > memory_before + limits.memory_bytes / 2;
         let Context { host, protocol, failed_line } = self.context.end();
 
         let is_spent = self.budget.borrow_mut().is_spent();
@@ -91,7 +103,7 @@ impl Sandbox {
             _ if host.has_exceeded_limit() => End::Finished(Reply::Null, host),
             _ if is_spent => End::OutOfTime,
             Ok(value) => End::Finished(convert::to_reply(&value, protocol), host),
-            Err(error) if is_out_of_memory(&error) => End::OutOfMemory,
+            Err(error) if may_need_more || is_out_of_memory(&error) => End::OutOfMemory,
             Err(error) => End::Finished(failure(&error, script, failed_line), host),
         };
         let time = self.budget.borrow_mut().used();
@@ -102,11 +114,10 @@ impl Sandbox {
     }
 
     /// Sets the limit of memory. Returns what the script returned, or what it threw.
-    fn call(&self, script: &Script, eval: &Eval) -> Result<Value, Value> {
+    fn call(&self, script: &Script, eval: &Eval, memory_max: usize) -> Result<Value, Value> {
         let list = |items: &[Bytes]| self.lua.create_sequence_from(items.iter().map(LuaString::wrap));
-        let memory_max = self.lua.used_memory() + MEMORY_BYTES_MAX;
         let called = self.function_of(script).and_then(|function| {
-            // Under a limit, mlua guards each allocation with a call of its own. A command is far smaller than the limit.
+            // Under a limit, mlua guards each allocation with a call of its own. A command is smaller than the limit.
             let arguments = (function, &self.note_line, list(&eval.keys)?, list(&eval.arguments)?);
             self.limit_memory(memory_max);
             self.xpcall.call(arguments)

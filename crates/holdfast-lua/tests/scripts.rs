@@ -2,7 +2,8 @@
 #![allow(clippy::unwrap_used, reason = "a helper of a test fails the test")]
 
 use std::pin::pin;
-use std::sync::{Arc, Barrier};
+use std::sync::{Arc, Barrier, Mutex};
+use std::thread;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -31,9 +32,12 @@ impl Client {
 
     /// Runs a script with the key `lock` and one argument.
     async fn run(&mut self, script: &Script, argument: &'static str) -> Reply {
+        self.run_with(script, vec![argument.into()]).await
+    }
+
+    async fn run_with(&mut self, script: &Script, arguments: Vec<Bytes>) -> Reply {
         let source = Source::Text(script.text().clone());
-        let eval =
-            Eval { source, keys: vec!["lock".into()], arguments: vec![argument.into()], read_only: false };
+        let eval = Eval { source, keys: vec!["lock".into()], arguments, read_only: false };
         self.engine.eval(script, &eval.into(), &mut self.draft, &self.environment, None).await.reply
     }
 
@@ -57,7 +61,7 @@ impl Client {
 }
 
 const OUT_OF_TIME: &str = "needs more than 500 ms of processor time";
-const OUT_OF_MEMORY: &str = "needs more than 1048576 bytes of memory";
+const OUT_OF_MEMORY: &str = "needs more than 4194304 bytes of memory";
 
 #[tokio::test]
 async fn compare_and_delete_releases_only_its_own_lock() {
@@ -107,16 +111,60 @@ async fn a_script_that_exceeds_the_memory_limit_is_stopped() {
 }
 
 #[tokio::test]
+async fn only_the_slow_thread_runs_large_calls_and_scripts_that_need_much_memory() {
+    let (mut client, threads) = (Client::new(), Arc::new(Mutex::new(Vec::new())));
+    let noted = threads.clone();
+    client.environment.permissions = Arc::new(move |_, _| {
+        noted.lock().unwrap().push(thread::current().name().unwrap().to_owned());
+        true
+    });
+    let text = "local kept = string.rep('x', ARGV[1]) return redis.call('exists', KEYS[1])";
+    let script = client.compile(text).await.unwrap();
+    let (many, long) = (vec![Bytes::from("1"); 1_100], vec!["1".into(), "x".repeat(65_536).into()]);
+    for arguments in [vec!["1100000".into()], many, long] {
+        client.run(&script, "1").await;
+        threads.lock().unwrap().clear();
+        assert_eq!(client.run_with(&script, arguments).await, Reply::Integer(0));
+        assert_eq!(*threads.lock().unwrap(), ["script-slow"]);
+    }
+}
+
+#[tokio::test]
+async fn a_script_whose_stack_does_not_fit_into_the_short_budget_runs_on_the_slow_thread() {
+    for kib in (0..1_100).step_by(50) {
+        let text =
+            format!("local kept = string.rep('x', {kib} * 1024) return select('#', unpack({{}}, 1, 8000))");
+        assert_eq!(Client::new().eval(&text).await, Reply::Integer(8_000), "{kib} KiB");
+    }
+}
+
+#[tokio::test]
+async fn a_command_takes_all_results_of_unpack_and_is_charged_for_each() {
+    let mut client = Client::new();
+    let members = "local t = {} for i = 1, 8000 do t[i] = string.format('%016d', i) end ";
+    let add = format!("{members}return redis.call('sadd', 's', unpack(t))");
+    assert_eq!(client.eval(&add).await, Reply::Integer(8_000));
+    client.draft.set_budget(1_000_000);
+    let reply = client.eval(&add.replace("sadd", "srem")).await;
+    assert!(format!("{reply:?}").contains("steps of work"), "{reply:?}");
+    client.draft.set_budget(1_000_000);
+    assert_eq!(client.eval("return redis.call('scard', 's')").await, Reply::Integer(8_000));
+}
+
+#[tokio::test]
 async fn work_that_cannot_be_interrupted_is_refused_before_it_starts() {
     let huge = "local s = string.rep('a', 2e5) ";
+    let many = format!("{}unpack({{}}, 1, 8000)", "1, ".repeat(192));
+    let long = ["string.rep('k', 6e4)"; 18].join(", ");
     Client::new()
         .fails(&[
             (&format!("{huge}return string.find(s, s:sub(1e5) .. 'b', 1, true)"), "string length times"),
             (&format!("{huge}return s:match('[' .. s:sub(1e5) .. ']*b')"), "string length times"),
             (&format!("{huge}return redis.call('echo', s)"), "more than 65536 bytes"),
             (&format!("{huge}local t = {{}} for i = 1, 99 do t[i] = s end return t"), "script's reply"),
-            ("return redis.call('del', unpack({}, 1, 2000))", "more than 1024 parts"),
-            ("return redis.pcall('del', unpack({}, 1, 2000))", "more than 1024 parts"),
+            (&format!("return redis.call('del', {many})"), "more than 8192 parts"),
+            (&format!("return redis.pcall('del', {many})"), "more than 8192 parts"),
+            (&format!("return redis.call('del', {long})"), "more than 1048576 bytes"),
             ("return unpack({}, 1, 1e8)", "too many results"),
             ("local t = {} t[1] = t return t", "script's reply"),
             ("local t = {} for i = 1, 50 do t = {t, t} end return t", "script's reply"),

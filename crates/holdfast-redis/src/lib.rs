@@ -17,7 +17,9 @@ pub use crate::protocol::error_kind::{ErrorKind, ErrorReply};
 pub use crate::protocol::errors;
 pub use crate::protocol::glob::{glob_matches, glob_matches_within};
 pub use crate::protocol::numbers::{format_double, parse_integer};
-pub use crate::protocol::parser::{COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, ParseError, Parser};
+pub use crate::protocol::parser::{
+    COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, LARGE_SCRIPT_BYTES_MAX, LARGE_SCRIPT_PARTS_MAX, ParseError, Parser,
+};
 pub use crate::protocol::reply::{Protocol, REPLY_BYTES_MAX, Reply};
 pub use crate::protocol::reply_parser::{ReplyError, ReplyParser};
 pub use crate::scripts::{Eval, ScriptHost, Source};

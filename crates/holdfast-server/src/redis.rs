@@ -10,6 +10,7 @@ mod dispatch;
 mod handshake;
 mod info;
 mod info_statistics;
+mod large_scripts;
 mod multi;
 mod port;
 mod resp_connection;

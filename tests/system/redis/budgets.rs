@@ -47,8 +47,8 @@ async fn a_script_that_meets_the_limit_of_writes_has_no_effect() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
     for call in ["call", "pcall"] {
-        let script = format!("for i = 1, 600 do redis.{call}('rpush', 'l', 1, 2, 3, 4, 5, 6, 7, 8) end");
-        redis.call(&["EVAL", &script, "0"]).await.has("4096 changes");
+        let script = format!("for i = 1, 60 do redis.{call}('set', 'k', string.rep('v', 60000)) end");
+        redis.call(&["EVAL", &script, "0"]).await.has("3145728 bytes");
         assert_eq!(redis.ask("DBSIZE").await, "0");
     }
 }

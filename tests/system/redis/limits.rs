@@ -23,10 +23,60 @@ async fn an_oversized_command_or_transaction_is_rejected_and_the_connection_stay
 }
 
 #[tokio::test]
+async fn a_script_may_have_more_arguments_than_other_commands() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    let call = |count| [vec!["EVAL", "return #ARGV", "0"], vec!["reader"; count]].concat();
+    assert_eq!(redis.call(&call(20_000)).await, "20000");
+    redis.call(&call(40_000)).await.has("more than 32768 parts");
+    redis.call(&[vec!["DEL"], vec!["k"; 1_024]].concat()).await.has("more than 1024 parts");
+    assert_eq!(redis.ask("PING").await, "PONG");
+}
+
+/// A script call with 32,000 arguments, which counts as about 2.9 MiB.
+fn large_call() -> Vec<u8> {
+    let argument = format!("$32\r\n{:32}\r\n", "");
+    format!("*32003\r\n$4\r\nEVAL\r\n$8\r\nreturn 1\r\n$1\r\n0\r\n{}", argument.repeat(32_000)).into()
+}
+
+#[tokio::test]
+async fn a_client_that_does_not_finish_a_large_script_call_is_disconnected() {
+    let cluster = start(1).await;
+    let (mut idle, mut stalled) = (cluster.node(1).redis().await, cluster.node(1).redis().await);
+    idle.write(&large_call()).await;
+    assert_eq!(idle.reply().await, "1");
+    stalled.write(&large_call()[..100_000]).await;
+    stalled.reply().await.has("must arrive within 5s");
+    assert_eq!(stalled.reply().await, "(closed)");
+    assert_eq!(idle.ask("PING").await, "PONG");
+}
+
+#[tokio::test]
+async fn a_large_script_call_does_not_keep_its_memory_while_the_next_command_blocks() {
+    let cluster = start(1).await;
+    let mut blocked = Vec::new();
+    for _ in 0..25 {
+        let mut redis = cluster.node(1).redis().await;
+        redis.write(&[&large_call()[..], b"BLPOP jobs 0\r\n"].concat()).await;
+        assert_eq!(redis.reply().await, "1");
+        blocked.push(redis);
+    }
+}
+
+#[tokio::test]
+async fn another_oversized_command_does_not_suppress_the_warning_about_a_script() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    redis.call(&["SET", "k", &"v".repeat(100_000)]).await.has("more than 65536 bytes");
+    redis.call(&[vec!["EVAL", "return 1", "0"], vec!["reader"; 40_000]].concat()).await.has("32768 parts");
+    cluster.node(1).wait_for_log("more than 32768 parts").await;
+}
+
+#[tokio::test]
 async fn a_pipeline_may_write_more_than_one_transaction_can() {
     let cluster = start(1).await;
     let mut redis = cluster.node(1).redis().await;
-    let fill = "for i=1,40 do redis.call('set',KEYS[1]..i,string.rep('v',4000)) end return 1";
+    let fill = "for i=1,40 do redis.call('set',KEYS[1]..i,string.rep('v',12000)) end return 1";
     let sha = redis.call(&["SCRIPT", "LOAD", fill]).await;
     let fills: Vec<_> = (0..8).map(|at| format!("EVALSHA {sha} 1 k{at}:")).collect();
     assert_eq!(redis.pipeline(&fills).await, "[1, 1, 1, 1, 1, 1, 1, 1]");

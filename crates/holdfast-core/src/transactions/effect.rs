@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::transactions::key::{Blob, Key};
 use crate::transactions::limits::{
-    COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, REMOVAL_BYTES_MAX, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
+    COLLECTION_BYTES_MAX, EFFECTS_MAX, ELEMENTS_MAX, TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
 };
 use crate::transactions::value::Score;
 use crate::values::version::ClusterVersion;
@@ -124,7 +124,7 @@ pub enum Refusal {
     CollectionFull,
     /// The transaction would exceed its size limit.
     #[error(
-        "a transaction or script can make at most {EFFECTS_MAX} changes, with at most {TRANSACTION_BYTES_MAX} bytes of keys and values, plus {REMOVAL_BYTES_MAX} bytes for removing elements"
+        "a transaction or script can make at most {EFFECTS_MAX} changes, with at most {TRANSACTION_BYTES_MAX} bytes of keys and values"
     )]
     TransactionTooLarge,
     /// The commands have used up their budget.

@@ -11,8 +11,8 @@ pub const ELEMENT: u64 = 16;
 pub const READ: u64 = 32;
 /// Changing one key or lock.
 pub const WRITE: u64 = 256;
-/// The work limit for one command, script or transaction.
-pub const MAX: u64 = 8_000_000;
+/// The work limit for one command, script or transaction. Redisson's watchdog needs about 800 for each reader.
+pub const MAX: u64 = 12_000_000;
 
 /// Copying bytes.
 pub fn of_bytes(len: usize) -> u64 {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_core::keys::{
     Blob, Change, Draft, EFFECTS_MAX, Effect, Expiry, Found, KEY_BYTES_DEFAULT, Key, KeyChange,
-    REMOVAL_BYTES_MAX, RESERVATION_MS, Refusal, TimeLeft, Transaction, VALUE_LEN_MAX,
+    RESERVATION_MS, Refusal, TRANSACTION_BYTES_MAX, TimeLeft, Transaction, VALUE_LEN_MAX,
 };
 use holdfast_core::{Batch, ClusterTime, Op};
 
@@ -151,7 +151,7 @@ fn values_and_transactions_beyond_their_limits_are_refused() {
 }
 
 #[test]
-fn removals_of_elements_are_limited_by_their_own_bytes_and_not_by_their_number() {
+fn removals_of_elements_are_limited_by_their_bytes_and_not_by_their_number() {
     let mut scenario = Scenario::at_version_3();
     scenario.writes(0, 1, "k", Change::SetAdd("stays".into()));
     let removals = |len| {
@@ -159,10 +159,10 @@ fn removals_of_elements_are_limited_by_their_own_bytes_and_not_by_their_number()
         let remove = || write(&mut draft, "k", Change::SetRemove(Blob::new(&vec![0; len]))).ok();
         (std::iter::from_fn(remove).count(), draft.exceeded().unwrap())
     };
-    assert!(matches!(removals(1), (count, Refusal::TooMuchWork) if count > 4 * EFFECTS_MAX));
+    assert!(matches!(removals(1), (count, Refusal::TooMuchWork) if count > 2 * EFFECTS_MAX));
     assert_eq!(
         removals(VALUE_LEN_MAX),
-        (REMOVAL_BYTES_MAX / VALUE_LEN_MAX - 1, Refusal::TransactionTooLarge)
+        (TRANSACTION_BYTES_MAX / VALUE_LEN_MAX - 1, Refusal::TransactionTooLarge)
     );
 }
 

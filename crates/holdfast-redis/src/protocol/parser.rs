@@ -14,6 +14,12 @@ use super::reply::Reply;
 pub const COMMAND_PARTS_MAX: usize = 1_024;
 /// The maximum total size of a command's parts, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 64 * 1_024;
+/// The maximum number of parts in a large script call. Redisson's watchdog sends one for each reading thread.
+pub const LARGE_SCRIPT_PARTS_MAX: usize = 32 * 1_024;
+/// The maximum total size of a large script call. Each part is still limited to [`COMMAND_BYTES_MAX`].
+pub const LARGE_SCRIPT_BYTES_MAX: usize = 1_024 * 1_024;
+/// The approximate memory of a part, beyond its bytes.
+const PART_OVERHEAD_BYTES: usize = 64;
 
 /// An oversized command within these limits is skipped. A larger one closes the connection.
 const SKIPPED_PARTS_MAX: usize = 64 * 1_024;
@@ -21,6 +27,7 @@ const SKIPPED_BYTES_MAX: usize = 16 * 1_024 * 1_024;
 /// A marker, the longest integer, and the line's end.
 const HEADER_BYTES_MAX: usize = 1 + 20 + 2;
 const WATCH: &[u8] = b"watch";
+const SCRIPT_COMMANDS: [&[u8]; 4] = [b"eval", b"evalsha", b"eval_ro", b"evalsha_ro"];
 
 /// The parser of one connection.
 ///
@@ -37,6 +44,7 @@ pub struct Parser {
     /// The name of the refused command is the next part.
     skips_name: bool,
     has_refused_watch: bool,
+    allows_large_scripts: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -61,6 +69,12 @@ pub enum ParseError {
     /// The command has more than [`COMMAND_BYTES_MAX`] bytes.
     #[error("the command has more than {COMMAND_BYTES_MAX} bytes: send shorter values")]
     TooManyBytes,
+    /// A script call exceeds [`LARGE_SCRIPT_PARTS_MAX`] or [`LARGE_SCRIPT_BYTES_MAX`].
+    #[error(
+        "the script call has more than {LARGE_SCRIPT_PARTS_MAX} parts or {LARGE_SCRIPT_BYTES_MAX} bytes: split it \
+         into several calls"
+    )]
+    ScriptTooLarge,
     /// An array's length is not a number, or far exceeds the limit.
     #[error("Protocol error: invalid multibulk length (a command has at most {COMMAND_PARTS_MAX} parts)")]
     InvalidCount,
@@ -97,7 +111,7 @@ impl ParseError {
 
     /// Whether the connection must end. Otherwise the parser goes on with the next command.
     pub fn is_fatal(&self) -> bool {
-        !matches!(self, Self::TooManyParts | Self::TooManyBytes)
+        !matches!(self, Self::TooManyParts | Self::TooManyBytes | Self::ScriptTooLarge)
     }
 }
 
@@ -130,6 +144,49 @@ impl Parser {
         std::mem::take(&mut self.has_refused_watch)
     }
 
+    /// Sets whether a script call may exceed the limits of other commands. This also affects the incomplete command.
+    pub fn allow_large_scripts(&mut self, is_allowed: bool) {
+        self.allows_large_scripts = is_allowed;
+    }
+
+    /// The memory of the incomplete command if it is a large script call, and otherwise 0.
+    pub fn large_script_bytes(&self) -> usize {
+        let is_large = self.parts.len() > COMMAND_PARTS_MAX || self.bytes > COMMAND_BYTES_MAX;
+        if is_large && !self.parts.is_empty() {
+            self.bytes + self.parts.len() * PART_OVERHEAD_BYTES
+        } else {
+            0
+        }
+    }
+
+    /// The limit that the command exceeds with its next part of `len` bytes. Until its name is known, it may be a script.
+    fn exceeded_limit(&self, len: usize) -> Option<ParseError> {
+        let count = self.parts.len() + self.parts_left;
+        if count <= COMMAND_PARTS_MAX && self.bytes <= COMMAND_BYTES_MAX {
+            return None;
+        }
+        let is_script = |name: &Bytes| SCRIPT_COMMANDS.iter().any(|other| name.eq_ignore_ascii_case(other));
+        if len > COMMAND_BYTES_MAX {
+            Some(ParseError::TooManyBytes)
+        } else if self.allows_large_scripts && self.parts.first().is_none_or(is_script) {
+            let is_too_large = count > LARGE_SCRIPT_PARTS_MAX || self.bytes > LARGE_SCRIPT_BYTES_MAX;
+            (is_too_large && !self.parts.is_empty()).then_some(ParseError::ScriptTooLarge)
+        } else if count > COMMAND_PARTS_MAX {
+            Some(ParseError::TooManyParts)
+        } else {
+            Some(ParseError::TooManyBytes)
+        }
+    }
+
+    fn check_limits(&mut self, len: usize) -> Result<(), ParseError> {
+        let Some(error) = self.exceeded_limit(len).filter(|_| !self.is_skipping) else { return Ok(()) };
+        let parts = std::mem::take(&mut self.parts);
+        self.is_skipping = true;
+        self.skips_name = parts.is_empty();
+        self.has_refused_watch |= parts.first().is_some_and(|name| name.eq_ignore_ascii_case(WATCH));
+        Err(error)
+    }
+
     fn read_count(&mut self, input: &mut BytesMut) -> Result<bool, ParseError> {
         let Some(count) = take_header(input, ParseError::InvalidCount)? else { return Ok(false) };
         let Ok(count @ 1..) = usize::try_from(count) else { return Ok(true) };
@@ -140,13 +197,10 @@ impl Parser {
             state: State::PartHeader,
             parts_left: count,
             has_refused_watch: self.has_refused_watch,
+            allows_large_scripts: self.allows_large_scripts,
             ..Self::default()
         };
-        if count > COMMAND_PARTS_MAX {
-            self.is_skipping = true;
-            self.skips_name = true;
-            return Err(ParseError::TooManyParts);
-        }
+        self.check_limits(0)?;
         self.parts.reserve_exact(count.min(8));
         Ok(true)
     }
@@ -157,12 +211,7 @@ impl Parser {
         let len = len.ok_or(ParseError::InvalidLength)?;
         self.bytes += len;
         self.state = State::Part { len };
-        if self.bytes > COMMAND_BYTES_MAX && !self.is_skipping {
-            self.is_skipping = true;
-            self.has_refused_watch |= self.parts.first().is_some_and(|name| name.eq_ignore_ascii_case(WATCH));
-            self.parts.clear();
-            return Err(ParseError::TooManyBytes);
-        }
+        self.check_limits(len)?;
         Ok(true)
     }
 
@@ -214,7 +263,7 @@ impl Parser {
             return Err(ParseError::InlineTooBig);
         }
         input.advance(end + 1);
-        *self = Self { parts: words, ..Self::default() };
+        *self = Self { parts: words, allows_large_scripts: self.allows_large_scripts, ..Self::default() };
         Ok(true)
     }
 }

@@ -1,7 +1,9 @@
 //! The command parser accepts input that is split at any point, and enforces its size limits.
 
 use bytes::{Bytes, BytesMut};
-use holdfast_redis::{COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, ParseError, Parser};
+use holdfast_redis::{
+    COMMAND_BYTES_MAX, COMMAND_PARTS_MAX, LARGE_SCRIPT_BYTES_MAX, LARGE_SCRIPT_PARTS_MAX, ParseError, Parser,
+};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -70,6 +72,40 @@ fn a_command_past_a_limit_is_refused_once_and_the_next_one_is_read() {
         parse(&[long, ping.clone(), many, ping].concat()),
         [Err(ParseError::TooManyBytes), ping_parsed(), Err(ParseError::TooManyParts), ping_parsed()]
     );
+}
+
+#[test]
+fn only_a_script_call_may_be_large_and_only_while_that_is_allowed() {
+    let call = |name: &str, count, len| [vec![name.to_owned()], vec!["x".repeat(len); count]].concat();
+    let mut parser = Parser::default();
+    // Sends the command in two halves, and says for each whether large scripts are allowed.
+    let mut send = |parts: &[String], allowed: [bool; 2]| {
+        let (bytes, mut input, mut parsed) = (encode(parts), BytesMut::new(), Vec::new());
+        for (half, is_allowed) in bytes.chunks(bytes.len().div_ceil(2)).zip(allowed) {
+            input.extend_from_slice(half);
+            parser.allow_large_scripts(is_allowed);
+            parsed.extend(std::iter::from_fn(|| parser.parse(&mut input).transpose()));
+        }
+        assert_eq!((input.len(), parser.large_script_bytes()), (0, 0));
+        let lens: Vec<_> = parsed.into_iter().map(|result| result.map(|parts| parts.len())).collect();
+        (lens, parser.take_refused_watch())
+    };
+    let largest =
+        call("EvalSha", LARGE_SCRIPT_PARTS_MAX - 1, LARGE_SCRIPT_BYTES_MAX / LARGE_SCRIPT_PARTS_MAX);
+    assert_eq!(send(&largest, [true; 2]), (vec![Ok(LARGE_SCRIPT_PARTS_MAX)], false));
+    for allowed in [[false, true], [true, false]] {
+        assert_eq!(send(&largest, allowed), (vec![Err(ParseError::TooManyParts)], false));
+    }
+    for (parts, error) in [
+        (call("eval", LARGE_SCRIPT_PARTS_MAX, 1), ParseError::ScriptTooLarge),
+        (call("eval", 16, COMMAND_BYTES_MAX), ParseError::ScriptTooLarge),
+        (call("eval", 1, COMMAND_BYTES_MAX + 1), ParseError::TooManyBytes),
+        (call("del", COMMAND_PARTS_MAX, 1), ParseError::TooManyParts),
+        (call("del", 2, COMMAND_BYTES_MAX / 2), ParseError::TooManyBytes),
+        (call("watch", COMMAND_PARTS_MAX, 1), ParseError::TooManyParts),
+    ] {
+        assert_eq!(send(&parts, [true; 2]), (vec![Err(error)], parts[0] == "watch"));
+    }
 }
 
 #[test]

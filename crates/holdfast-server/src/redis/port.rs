@@ -1,6 +1,7 @@
 //! State shared by all connections to the Redis port and the Sentinel port.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::time::{Duration, Instant};
 
 use holdfast_service::redis::RedisService;
@@ -25,6 +26,8 @@ pub(crate) struct RedisPort {
     pub(super) tls: Option<TlsMode>,
     pub(super) clients: Arc<Clients>,
     pub(super) started: Instant,
+    /// The memory of the large script calls of all connections.
+    pub(super) large_script_bytes: AtomicUsize,
     /// Turns true when idle connections must close. Each connection of the Redis port has a receiver.
     pub(super) draining: watch::Sender<bool>,
     /// The node's connections that are never closed for being idle, of any protocol.
@@ -57,6 +60,7 @@ impl RedisPort {
             upstream,
             tls,
             started: Instant::now(),
+            large_script_bytes: AtomicUsize::new(0),
             draining: watch::Sender::new(false),
             waiting,
             established: Arc::default(),

@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::dispatch::Route;
+use super::large_scripts::{LargeScript, RECEIVE_TIMEOUT};
 use super::state::ConnectionState;
 use super::wire::{UNREAD_BYTES_MAX, Wire};
 use crate::listener::{ClientStream, Ended, stop_requested};
@@ -39,6 +40,7 @@ pub(super) struct RespConnection<'a, S> {
     mirror: Mirror<'a>,
     wire: Wire<'a, S>,
     parser: Parser,
+    large_script: LargeScript<'a>,
     batch: Vec<Request>,
     liveness: Arc<ClientLiveness>,
     /// When the running command or batch began, or its last reply was sent.
@@ -51,6 +53,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         Self {
             mirror: Mirror::new(&state.port.upstream),
             wire: Wire::new(stream, state.redis.unread()),
+            large_script: LargeScript::new(&state.port.large_script_bytes),
             state,
             parser: Parser::default(),
             batch: Vec::new(),
@@ -95,6 +98,9 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
                 () = &mut drain_begun, if !is_draining => is_draining = true,
                 () = async { tokio::time::sleep(IDLE_CHECK_INTERVAL).await }, if is_draining => {}
                 () = self.state.stackexchange_outdated() => break,
+                () = self.large_script.overdue() => self.close_with(&Reply::error(format!(
+                    "ERR the script was not run: a large script call must arrive within {RECEIVE_TIMEOUT:?}"
+                ))),
                 () = self.state.next_message() => self.deliver_messages(),
                 () = self.mirror.next_event() => Box::pin(self.deliver_upstream_messages()).await,
                 () = wire_ready => match self.wire.has_new_input {
@@ -126,6 +132,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         let caller = &mut self.state.caller;
         caller.time_lost = caller.time_lost.min(self.step_begun - self.wire.arrived);
         while self.has_room().await {
+            self.parser.allow_large_scripts(self.may_send_large_script());
             match self.parser.parse(&mut self.wire.input) {
                 Ok(Some(args)) => self.handle(args, stop).await,
                 Ok(None) => break,
@@ -134,7 +141,15 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         }
         self.wire.has_new_input = false;
         self.run_batch().await;
+        // A call that has just been completed stays counted while it runs.
+        self.large_script.set_bytes(self.parser.large_script_bytes());
         self.state.show();
+    }
+
+    /// A client without credentials must not be able to use up the memory that renewals need.
+    fn may_send_large_script(&self) -> bool {
+        let is_known = self.state.is_established() || self.state.redis.is_known(&self.state.caller);
+        is_known && !self.state.is_sentinel() && self.large_script.has_room()
     }
 
     fn check_tls(&mut self) {
@@ -164,6 +179,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
     }
 
     async fn refuse_input(&mut self, error: &ParseError) {
+        let is_full = !self.large_script.has_room();
         self.run_batch().await;
         if matches!(error, ParseError::Http) {
             self.state.redis.refuse_browser(&self.state.caller);
@@ -174,6 +190,13 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
         } else {
             if self.state.redis.is_known(&self.state.caller) {
                 self.state.port.upstream.note_unsupported(&format!("an oversized command ({error})"));
+                // Other commands are not logged, because they would suppress the next warning about a renewal.
+                if is_full || *error == ParseError::ScriptTooLarge {
+                    let detail = if is_full { " (no memory is left for large script calls)" } else { "" };
+                    self.state
+                        .redis
+                        .warn_of_limit(self.state.caller.owner(), format_args!("{error}{detail}"));
+                }
             }
             self.refuse(&error.reply());
         }
@@ -296,6 +319,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
                 self.state.caller.time_lost = Duration::ZERO; // The cluster serves again.
             }
             self.batch.drain(..replied.replies.len());
+            self.large_script.set_bytes(0); // The next call of a pipeline gets its own deadline.
             self.send_all(&replied.replies);
             self.state.must_close |= replied.must_close;
         }
@@ -303,6 +327,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
 
     /// Runs a blocking pop. The wait is cancelled if the client disconnects, so that it does not consume an element.
     async fn pop(&mut self, request: &Request, stop: &mut watch::Receiver<bool>) -> Reply {
+        self.large_script.set_bytes(0); // The wait may be endless.
         self.state.show();
         self.state.entry.details().is_blocked = true;
         self.liveness.begin_call();

@@ -70,6 +70,7 @@ impl RedisService {
             failures: watch::Sender::new(0),
             redlock_logged: Mutex::default(),
             browser_logged: Mutex::default(),
+            limit_logged: Mutex::default(),
             subscriber_logged: Mutex::default(),
             other_store: OnceLock::new(),
             password_logged: OnceLock::new(),

@@ -5,6 +5,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use holdfast_core::Owner;
 use holdfast_lua::Engine;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
@@ -69,6 +70,7 @@ pub struct RedisService {
     pub(super) failures: watch::Sender<u64>,
     pub(super) redlock_logged: Mutex<Option<Instant>>,
     pub(super) browser_logged: Mutex<Option<Instant>>,
+    pub(super) limit_logged: Mutex<Option<Instant>>,
     pub(super) subscriber_logged: Mutex<Option<Instant>>,
     pub(super) password_logged: OnceLock<()>,
     /// Set if an old Redis is configured with `--redis-upstream`.
@@ -104,6 +106,17 @@ impl RedisService {
     /// The Redis port's metrics.
     pub fn metrics(&self) -> &RedisMetrics {
         &self.service.redis_metrics
+    }
+
+    /// Warns that a script has exceeded a limit. A library that renews in the background may not tell its application.
+    pub fn warn_of_limit(&self, client: &Owner, reason: impl fmt::Display) {
+        if is_warning_due(&self.limit_logged) {
+            tracing::warn!(
+                client = client.as_str(),
+                reason = reason.to_string(),
+                "rejected a Redis command that exceeds a limit: if it renews locks, they will expire while they are in use"
+            );
+        }
     }
 }
 

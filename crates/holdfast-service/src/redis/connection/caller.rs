@@ -52,6 +52,11 @@ impl RedisCaller {
         self.owner = owner_of(name, self.client.address);
     }
 
+    /// The owner label for the connection's locks.
+    pub fn owner(&self) -> &Owner {
+        &self.owner
+    }
+
     /// The deadline for a command that starts now.
     pub(crate) fn deadline(&self) -> Instant {
         Instant::now() + CALL_TIMEOUT.saturating_sub(self.time_lost)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_core::keys::Draft;
+use holdfast_lua::Shortfall;
 use holdfast_redis::{ErrorKind, Reply};
 
 use super::command::PreparedCommand;
@@ -61,6 +62,9 @@ impl Job {
             reply_bytes += outcome.reply.size();
             script_time += outcome.processor_time;
             done.replied.must_close |= outcome.must_close;
+            if matches!(outcome.shortfall, Some(Shortfall::Limit | Shortfall::Busy)) {
+                done.stopped_script = Some(Box::new(outcome.reply.clone()));
+            }
             done.replied.replies.push(outcome.reply);
             if let JobKind::Transaction(_) = self.kind
                 && let Some(limit) = limit_met(draft, reply_bytes, script_time)
@@ -70,6 +74,7 @@ impl Job {
                 return Done {
                     replied,
                     refusal: Some(Reply::failure(ErrorKind::ExecAbort, why)),
+                    stopped_script: done.stopped_script,
                     ..Done::default()
                 };
             }

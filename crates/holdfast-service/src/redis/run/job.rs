@@ -85,6 +85,9 @@ impl Job {
             draft.roll_back(start);
             return Err(TooHeavy);
         }
+        if let Some(Reply::Error(error)) = done.stopped_script.as_deref() {
+            redis.warn_of_limit(&self.call.owner, String::from_utf8_lossy(&error.line));
+        }
         redis.check_absent(draft, self, start, &mut done);
         done.refusal = done.refusal.or_else(|| self.check_effects(draft, commands, start).err());
         if done.refusal.is_some() {
@@ -180,6 +183,8 @@ pub(super) struct Done {
     pub(super) uses_reserve: bool,
     /// How many of the commands have taken a lock, alone or in their transaction.
     pub(super) acquiring_commands: usize,
+    /// The reply of a script that has exceeded a limit, or found no thread.
+    pub(super) stopped_script: Option<Box<Reply>>,
 }
 
 impl Done {

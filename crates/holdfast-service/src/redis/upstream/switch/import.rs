@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_core::keys::{
-    Blob, Change, DATABASES, EFFECTS_MAX, ELEMENTS_MAX, Effect, End, Expiry, Key, Step,
-    TRANSACTION_BYTES_MAX, VALUE_LEN_MAX,
+    Blob, Change, DATABASES, ELEMENTS_MAX, Effect, End, Expiry, Key, Step, VALUE_LEN_MAX,
 };
 use holdfast_core::upstream::Fingerprint;
 
@@ -12,6 +11,9 @@ use crate::redis::upstream::server::{Content, RemoteKey, name_some, score_of};
 
 /// The maximum size of a fingerprint in the log, in bytes.
 const FINGERPRINT_BYTES: usize = 32;
+/// The size of one part of the copy, which is one log entry.
+const PART_STEPS_MAX: usize = 4_096;
+const PART_BYTES_MAX: usize = 256 << 10;
 
 /// The writes of a take-over, in parts that fit into one entry of the log.
 #[derive(Default)]
@@ -59,8 +61,8 @@ impl Import {
 
     fn make_room(&mut self, bytes: usize) -> &mut Part {
         self.last_part_bytes += bytes;
-        if self.parts.last().is_none_or(|part| part.steps.len() == EFFECTS_MAX)
-            || self.last_part_bytes > TRANSACTION_BYTES_MAX / 2
+        if self.parts.last().is_none_or(|part| part.steps.len() == PART_STEPS_MAX)
+            || self.last_part_bytes > PART_BYTES_MAX
         {
             self.parts.push(Part::default());
             self.last_part_bytes = bytes;
