@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_tests::{Cluster, PATIENCE, RedisConnection, RedisReply, Setup, eventually};
 use serde_json::{Value, json};
-use tempfile::NamedTempFile;
+use tempfile::{NamedTempFile, TempDir};
 
 use super::ask_until_served;
 use super::real_redis::RealRedis;
@@ -24,7 +24,11 @@ struct Protected {
 
 impl Protected {
     async fn start() -> Option<Self> {
-        let server = RealRedis::start_with(USERS).await?;
+        Self::start_with("").await
+    }
+
+    async fn start_with(options: &str) -> Option<Self> {
+        let server = RealRedis::start_with(&format!("{USERS} {options}")).await?;
         let mut admin = RedisConnection::open(server.address).await;
         assert_eq!(admin.pipeline(&["AUTH of-default", "SET session:1 secret"]).await, "[OK, OK]");
         let mut password_file = NamedTempFile::new().unwrap();
@@ -134,8 +138,57 @@ async fn a_default_user_without_a_password_admits_clients_only_if_it_may_delete(
     log_in(&cluster, "while-redis-is-full").await;
     assert_eq!(old.admin.ask("CONFIG SET min-replicas-to-write 1").await, "OK");
     log_in(&cluster, "while-redis-rejects-writes").await;
-    assert_eq!(old.admin.ask("ACL SETUSER default -del").await, "OK");
+    assert_eq!(old.admin.ask("ACL SETUSER default -del -unlink").await, "OK");
     cluster.node(1).redis().await.ask("AUTH still-checked").await.has("-WRONGPASS");
+}
+
+#[tokio::test]
+async fn a_named_user_that_may_not_delete_can_log_in_but_gets_nothing_forwarded() {
+    let Some(mut old) = Protected::start().await else { return };
+    let cluster = old.behind_a_node().start().await;
+    log_in(&cluster, "app of-app").await;
+    for (user, rules) in [
+        ("health", "nopass -@all +ping"),
+        ("reader", ">secret ~* &* +@read +@connection"),
+        ("subscriber", ">secret &* +@pubsub"),
+        ("symfony", ">secret ~* +@scripting +@sortedset +time +pexpire"),
+    ] {
+        assert_eq!(old.admin.ask(&format!("ACL SETUSER {user} on {rules}")).await, "OK");
+        let mut redis = cluster.node(1).redis().await;
+        redis.ask(&format!("HELLO 2 AUTH {user} secret")).await.has("proto, 2");
+        assert_eq!(redis.pipeline(&[format!("AUTH {user} secret"), "PING".into()]).await, "[OK, PONG]");
+        assert!(!old.admin.ask("ACL LOG").await.to_string().contains(&format!("username, {user}")));
+        for command in ["GET session:1", "SET session:1 stolen", "SUBSCRIBE news"] {
+            redis.ask(command).await.has("-NOPERM this user may not delete keys in the old Redis");
+        }
+        assert_eq!(old.admin.ask(&format!("ACL SETUSER {user} +unlink")).await, "OK");
+        assert_eq!(redis.ask("GET session:1").await, "secret", "{user}");
+    }
+}
+
+#[tokio::test]
+async fn users_that_may_delete_are_admitted_while_redis_rejects_writes() {
+    for (setting, value, error) in [
+        ("maxmemory", "1", "-OOM"),
+        ("min-replicas-to-write", "1", "-NOREPLICAS"),
+        ("save", "1 1", "-MISCONF"),
+    ] {
+        let directory = TempDir::new().unwrap();
+        let options = format!("--dir {}", directory.path().display());
+        let Some(mut old) = Protected::start_with(&options).await else { return };
+        drop(directory); // Every save fails from now on.
+        let cluster = old.behind_a_node().start().await;
+        log_in(&cluster, "mover of-mover").await;
+        assert_eq!(old.admin.ask("ACL SETUSER limited on >of-limited ~cache:* +@all").await, "OK");
+        assert_eq!(old.admin.call(&["CONFIG", "SET", setting, value]).await, "OK");
+        eventually(PATIENCE, error, async || {
+            old.admin.ask("SET other value").await.to_string().starts_with(error).then_some(())
+        })
+        .await;
+        for credentials in ["of-default", "app of-app", "limited of-limited"] {
+            log_in(&cluster, credentials).await;
+        }
+    }
 }
 
 #[tokio::test]

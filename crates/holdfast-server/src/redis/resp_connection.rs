@@ -264,7 +264,7 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             && let Err(reply) = self.mirror.admit(&self.state.caller).await
         {
             return match reply.error_kind() {
-                Some(ErrorKind::NoAuth) => self.send(&reply),
+                Some(ErrorKind::NoAuth | ErrorKind::NoPerm) => self.send(&reply),
                 _ => self.end_subscriptions(&reply),
             };
         }

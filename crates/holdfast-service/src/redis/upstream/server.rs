@@ -10,6 +10,7 @@ mod watcher;
 mod writing;
 
 pub use self::connect::UpstreamConfig;
+pub(super) use self::connect::Verdict;
 pub(super) use self::content::{Content, DEADLINE_TOLERANCE_MS, score_of};
 pub(super) use self::link::{Command, Fault, Identity, Link, command};
 pub(super) use self::patterns::{Patterns, name_some, printable};

@@ -7,7 +7,11 @@ use super::router::Router;
 use crate::redis::connection::caller::RedisCaller;
 use crate::redis::errors::{NO_AUTH, WRONG_PASSWORD, reply_of, within};
 use crate::redis::upstream::node::Upstream;
-use crate::redis::upstream::server::Fault;
+use crate::redis::upstream::server::{Fault, Verdict};
+
+const MAY_NOT_DELETE: &str = "this user may not delete keys in the old Redis. Holdfast would forward its commands with the \
+     node's own permissions, so it forwards none. Allow the user DEL, connect it to the old Redis directly, or use an \
+     API key as the password";
 
 impl Router<'_> {
     /// Handles the credentials of `AUTH` or `HELLO`. A rejection leaves the caller as it was, as in Redis.
@@ -46,7 +50,8 @@ impl Router<'_> {
             redis.note_unchecked_password();
             return Ok(true);
         }
-        upstream.may_lend(candidate).await?.map_err(|fault| not_done(&upstream.describe(&fault)))
+        let verdict = upstream.may_lend(candidate, Verdict::LoggedIn).await?;
+        Ok(verdict.map_err(|fault| not_done(&upstream.describe(&fault)))? != Verdict::Rejected)
     }
 }
 
@@ -57,20 +62,21 @@ impl Upstream {
         if !self.guards_login() {
             return Ok(());
         }
-        match within(caller.deadline(), Box::pin(self.may_lend(caller))).await?? {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(Reply::failure(ErrorKind::NoAuth, NO_AUTH)),
+        match within(caller.deadline(), Box::pin(self.may_lend(caller, Verdict::MayDelete))).await?? {
+            Ok(Verdict::MayDelete) => Ok(()),
+            Ok(Verdict::LoggedIn) => Err(Reply::failure(ErrorKind::NoPerm, MAY_NOT_DELETE)),
+            Ok(Verdict::Rejected) => Err(Reply::failure(ErrorKind::NoAuth, NO_AUTH)),
             Err(fault) if fault.is_turned_away() && has_link && caller.login.was_accepted() => Ok(()),
             Err(fault) => Err(not_done(&self.describe(&fault))),
         }
     }
 
     /// The inner error means that the old Redis could not be asked.
-    async fn may_lend(&self, caller: &RedisCaller) -> Result<Result<bool, Fault>, Reply> {
+    async fn may_lend(&self, caller: &RedisCaller, needed: Verdict) -> Result<Result<Verdict, Fault>, Reply> {
         if self.is_identified(caller).await? {
-            return Ok(Ok(true));
+            return Ok(Ok(needed));
         }
-        Ok(self.accepts(&caller.login).await)
+        Ok(self.judge(&caller.login, needed).await)
     }
 
     /// Whether the caller has a valid certificate, API key or identity token.

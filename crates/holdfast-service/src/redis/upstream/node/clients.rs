@@ -1,7 +1,7 @@
 //! Decides on whose behalf the node may use its login to the old Redis.
 //!
 //! An enforced access policy decides that by itself. Without one, the node would give every client the access of its
-//! own password, so a client must be known to the cluster or have credentials that the old Redis accepts.
+//! own password, so a client must be known to the cluster or be allowed to delete keys in the old Redis.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use super::state::Upstream;
 use crate::context::RequestContext;
 use crate::error::{ServiceError, ServiceResult};
 use crate::redis::connection::login::Login;
-use crate::redis::upstream::server::Fault;
+use crate::redis::upstream::server::{Fault, Verdict};
 
 /// How long the node relies on the old Redis having accepted a login.
 const ACCEPTED_FOR: Duration = Duration::from_secs(60);
@@ -35,8 +35,8 @@ pub enum Locality {
 
 /// The logins that the old Redis has recently accepted.
 pub(super) struct AcceptedLogins {
-    /// The time of each login's last check, by its hash.
-    checked_at: Mutex<HashMap<[u8; 32], Instant>>,
+    /// When a login, identified by its hash, last got a verdict.
+    checked_at: Mutex<HashMap<([u8; 32], Verdict), Instant>>,
     checks: Semaphore,
 }
 
@@ -47,29 +47,30 @@ impl Default for AcceptedLogins {
 }
 
 impl AcceptedLogins {
-    /// Runs `check` unless it has succeeded for this login within [`ACCEPTED_FOR`].
+    /// Runs `check` unless it has given this login the `needed` verdict within [`ACCEPTED_FOR`].
     async fn check(
         &self,
         login: &Login,
-        check: impl Future<Output = Result<bool, Fault>>,
-    ) -> Result<bool, Fault> {
-        let is_cached = || self.checked_at.lock().get(&login.hash).is_some_and(is_recent);
+        needed: Verdict,
+        check: impl Future<Output = Result<Verdict, Fault>>,
+    ) -> Result<Verdict, Fault> {
+        let is_cached = || self.checked_at.lock().get(&(login.hash, needed)).is_some_and(is_recent);
         if is_cached() {
-            return Ok(true);
+            return Ok(needed);
         }
         let _permit = self.checks.acquire().await;
         // The connections of a pool share one login, which another of them may have checked meanwhile.
         if is_cached() {
-            return Ok(true);
+            return Ok(needed);
         }
         let begun = Instant::now();
-        let is_accepted = Box::pin(check).await?;
+        let verdict = Box::pin(check).await?;
         let mut checked_at = self.checked_at.lock();
         checked_at.retain(|_, at| is_recent(at));
-        if is_accepted && checked_at.len() < ACCEPTED_MAX {
-            checked_at.insert(login.hash, begun);
+        if verdict >= needed && checked_at.len() < ACCEPTED_MAX {
+            checked_at.insert((login.hash, needed), begun);
         }
-        Ok(is_accepted)
+        Ok(verdict)
     }
 }
 
@@ -84,15 +85,16 @@ impl Upstream {
             && !self.service.access.current().rules.enforces_text()
     }
 
-    /// Whether the old Redis accepts a client's own credentials.
-    pub(crate) async fn accepts(&self, login: &Login) -> Result<bool, Fault> {
-        let Some(config) = &self.config else { return Ok(false) };
-        let check = async { config.accepts(&self.master(config).await?.address, &login.arguments).await };
-        let is_accepted = self.accepted_logins.check(login, check).await?;
-        if is_accepted {
+    /// What the old Redis says to a client's own credentials. It is not asked for more than `needed`.
+    pub(crate) async fn judge(&self, login: &Login, needed: Verdict) -> Result<Verdict, Fault> {
+        let Some(config) = &self.config else { return Ok(Verdict::Rejected) };
+        let check =
+            async { config.judge(&self.master(config).await?.address, &login.arguments, needed).await };
+        let verdict = self.accepted_logins.check(login, needed, check).await?;
+        if verdict != Verdict::Rejected {
             login.note_accepted();
         }
-        Ok(is_accepted)
+        Ok(verdict)
     }
 
     /// Requires a caller who may move the old Redis's keys and see their names. On an open cluster, the `admin`
@@ -130,9 +132,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_success_is_cached_and_only_for_a_minute() {
         let logins = AcceptedLogins::default();
-        let check = async |arguments: &[&str], reply| {
+        let check = async |arguments: &[&str], reply: Result<bool, Fault>| {
             let login = Login::new(arguments.iter().map(|argument| argument.as_bytes()));
-            logins.check(&login, ready(reply)).await.ok()
+            let reply = reply.map(|may| if may { Verdict::MayDelete } else { Verdict::LoggedIn });
+            let verdict = logins.check(&login, Verdict::MayDelete, ready(reply)).await.ok()?;
+            Some(verdict == Verdict::MayDelete)
         };
         assert_eq!(check(&["app", "secret"], Ok(false)).await, Some(false));
         assert_eq!(check(&["app", "secret"], Err(Fault::Closed)).await, None);

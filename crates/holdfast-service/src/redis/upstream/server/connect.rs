@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_api::BYTE_ORDER_MARK;
+use holdfast_core::keys::DATABASES;
 use holdfast_redis::{Protocol, Reply};
 use holdfast_replica::network::{Resolver, connect_any};
 use holdfast_tls::rustls::ClientConfig;
@@ -35,6 +36,16 @@ pub struct UpstreamConfig {
     pub ca_file: Option<PathBuf>,
 }
 
+/// How far the old Redis trusts a client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Verdict {
+    Rejected,
+    /// The password is right, which is enough for `AUTH` and `HELLO`.
+    LoggedIn,
+    /// The user may run `DEL` or `UNLINK`, so the node forwards its commands and subscriptions.
+    MayDelete,
+}
+
 impl UpstreamConfig {
     /// Connects to the master at this `HOST:PORT`.
     pub(crate) async fn connect(&self, address: &str, protocol: Protocol) -> Result<Link, Fault> {
@@ -55,33 +66,35 @@ impl UpstreamConfig {
         Ok(link)
     }
 
-    /// Whether the master at this `HOST:PORT` lets in a client that sends `AUTH` with these arguments, or no `AUTH` if
-    /// there are none.
-    pub(crate) async fn accepts(&self, address: &str, arguments: &[Bytes]) -> Result<bool, Fault> {
+    /// Asks the master at this `HOST:PORT` about a client that sends `AUTH` with these arguments, or no `AUTH` if there
+    /// are none. It stops asking once the verdict is at least `needed`.
+    pub(crate) async fn judge(
+        &self,
+        address: &str,
+        arguments: &[Bytes],
+        needed: Verdict,
+    ) -> Result<Verdict, Fault> {
         // A default user without a password accepts any password. Redis only says so if the user name is omitted.
         let arguments = match arguments {
             [user, password] if user == "default" => std::slice::from_ref(password),
             _ => arguments,
         };
         let mut link = self.open(&resolve(address, TIMEOUT).await?, Protocol::Resp2).await?;
+        let mut verdict = Verdict::Rejected;
         if !arguments.is_empty() {
             match link.call([&command(&["AUTH"]), arguments].concat()).await {
                 // Several libraries ignore this error, and continue without a password.
                 Err(Fault::Refused { line, .. }) if line.contains("without any password configured") => {}
-                result => return is_accepted(result),
+                result => match is_accepted(result)? {
+                    true => verdict = Verdict::LoggedIn,
+                    false => return Ok(Verdict::Rejected),
+                },
             }
         }
-        // A read would admit a read-only user, and `SET` fails when Redis is full. The key never exists.
-        match link.call(command(&["DEL", &format!("{OWN_PREFIX}unused")])).await {
-            // Only the key or the database is denied. The manual limits the default user's keys before a take-over, but
-            // leaves its commands. A user that may not even `PING` has been confined on purpose.
-            Err(Fault::Refused { line, .. }) if line.starts_with("NOPERM") && line.contains("to access") => {
-                is_accepted(link.call(command(&["PING"])).await)
-            }
-            // Redis checks the permissions first, and still serves reads.
-            Err(Fault::Refused { line, .. }) if line.starts_with("NOREPLICAS") => Ok(true),
-            result => is_accepted(result),
+        if verdict < needed && may_delete(&mut link, verdict == Verdict::LoggedIn).await? {
+            return Ok(Verdict::MayDelete);
         }
+        Ok(verdict)
     }
 
     pub(super) async fn open(&self, endpoint: &Endpoint, protocol: Protocol) -> Result<Link, Fault> {
@@ -132,11 +145,46 @@ impl UpstreamConfig {
     }
 }
 
+/// Whether the link's user may run `DEL` or `UNLINK`, on any key and in any database.
+async fn may_delete(link: &mut Link, has_password: bool) -> Result<bool, Fault> {
+    let mut other_databases = 1..DATABASES;
+    // A read would admit a read-only user, and `SET` fails when Redis is full. Spring releases with `UNLINK`.
+    for name in ["DEL", "UNLINK"] {
+        let delete = command(&[name, &format!("{OWN_PREFIX}unused")]);
+        let mut result = link.call(delete.clone()).await;
+        // Valkey checks the database before the command, so look for a database that the user may access.
+        while matches!(&result, Err(Fault::Refused { line, .. }) if line.contains("to access database")) {
+            let Some(db) = other_databases.next() else { return Ok(false) };
+            if link.try_call(command(&["SELECT", &db.to_string()])).await?.is_some() {
+                result = link.call(delete.clone()).await;
+            }
+        }
+        let is_allowed = match result {
+            // Only the key is denied. The manual limits a user's keys before a take-over, but leaves its commands.
+            // A user that has no password and may not even `PING` has been confined on purpose.
+            Err(Fault::Refused { line, .. }) if line.starts_with("NOPERM") && line.contains("to access") => {
+                has_password || is_accepted(link.call(command(&["PING"])).await)?
+            }
+            Err(Fault::Refused { line, .. }) if line.starts_with("ERR unknown command") => false,
+            result => is_accepted(result)?,
+        };
+        if is_allowed {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Tells a verdict on the credentials from other errors, of which only the code is kept: the rest may echo a password.
 fn is_accepted(result: Result<Reply, Fault>) -> Result<bool, Fault> {
     const REJECTIONS: [&str; 4] = ["WRONGPASS", "NOAUTH", "NOPERM", "ERR invalid"];
+    // Redis checks the permissions before it refuses a write in these ways, and still serves reads.
+    const LATER_CHECKS: [&str; 2] = ["NOREPLICAS", "MISCONF"];
     match result {
         Ok(_) => Ok(true),
+        Err(Fault::Refused { line, .. }) if LATER_CHECKS.iter().any(|code| line.starts_with(code)) => {
+            Ok(true)
+        }
         Err(Fault::Refused { line, .. }) if REJECTIONS.iter().any(|code| line.starts_with(code)) => Ok(false),
         Err(Fault::Refused { command, line }) => {
             Err(Fault::Refused { command, line: line.chars().take_while(char::is_ascii_uppercase).collect() })
@@ -251,7 +299,26 @@ pub(super) fn text_of(reply: &Reply) -> String {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncWriteExt;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_denied_database_does_not_show_that_a_user_may_delete() {
+        // The replies of Valkey 9.1.
+        let database = "-NOPERM No permissions to access database\r\n";
+        let command = "-NOPERM User app has no permissions to run the 'del' command\r\n";
+        for (replies, expected) in [
+            (database.repeat(DATABASES.into()), false),
+            ([database, database, "+OK\r\n", command, command].concat(), false),
+            ([database, database, "+OK\r\n", ":0\r\n"].concat(), true),
+        ] {
+            let (stream, mut server) = tokio::io::duplex(4_096);
+            server.write_all(replies.as_bytes()).await.unwrap();
+            let mut link = Link::new(Box::new(stream), Protocol::Resp2);
+            assert_eq!(may_delete(&mut link, true).await.unwrap(), expected, "{replies}");
+        }
+    }
 
     #[test]
     fn a_password_file_may_have_a_bom_and_crlf_and_other_problems_are_explained() {
