@@ -8,6 +8,7 @@ pub(crate) mod initial_data_dir;
 pub(crate) mod known_peers;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod node;
+mod old_files;
 pub(crate) mod open;
 #[allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "uses the operating system directly")]
 pub(crate) mod recover;
