@@ -231,3 +231,62 @@ async def test_a_reentrant_wait_is_told_why_it_could_not_reenter(locks, name):
         await asyncio.sleep(0)
         with pytest.raises(holdfast.Deadlock, match="before the block awaited it"):
             await early
+
+
+@pytest.mark.parametrize("inherit", ["0", "1"])
+def test_a_pooled_thread_is_enclosed_only_if_the_block_awaits_its_job(python, inherit):
+    code = """
+        import asyncio, contextvars, threading, anyio.to_thread, asgiref.sync, starlette.concurrency
+        from concurrent.futures import ThreadPoolExecutor
+
+        def enter(**options):
+            try:
+                with locks.lock(name, **options):
+                    return "entered"
+            except holdfast.LockBusy as error:
+                return "deadlock" if isinstance(error, holdfast.Deadlock) else "busy"
+
+        def job():
+            return f"{enter(reentrant=True)} {enter(wait=0.1)}"
+
+        async def hold(is_ready, end):
+            async with locks.aio.lock(name):
+                for run in asyncio.to_thread, anyio.to_thread.run_sync, starlette.concurrency.run_in_threadpool:
+                    print(await run(job))
+                print(await asgiref.sync.sync_to_async(job)())
+                both = threading.Barrier(2)
+                await asyncio.gather(asyncio.to_thread(both.wait), asyncio.to_thread(both.wait))  # Starts two threads.
+                is_ready.set()
+                await asyncio.to_thread(end.wait)
+
+        async def main():
+            is_ready, end, loop = asyncio.Event(), threading.Event(), asyncio.get_running_loop()
+            loop.set_default_executor(ThreadPoolExecutor(2))
+            holder = asyncio.create_task(hold(is_ready, end))
+            await is_ready.wait()
+            for unrelated in job, lambda: contextvars.copy_context().run(job):
+                print(await loop.run_in_executor(None, unrelated))
+            end.set()
+            await holder
+
+        asyncio.run(main())
+    """
+    process = python(code, env={"PYTHON_THREAD_INHERIT_CONTEXT": inherit})
+    assert [process.line() for _ in range(6)] == ["entered deadlock"] * 4 + ["busy busy"] * 2
+
+
+@pytest.mark.parametrize(("inherit", "reenters"), [("0", "True"), ("1", "False")])
+def test_an_event_loop_in_an_awaited_thread_reenters_unless_threads_inherit_a_context(python, inherit, reenters):
+    code = """
+        import asyncio
+
+        async def inner():
+            return bool(await locks.aio.try_lock(name, reentrant=True))
+
+        async def main():
+            async with locks.aio.lock(name):
+                print(await asyncio.to_thread(lambda: asyncio.run(inner())))
+
+        asyncio.run(main())
+    """
+    assert python(code, env={"PYTHON_THREAD_INHERIT_CONTEXT": inherit}).line() == reenters

@@ -1,15 +1,16 @@
 """Identifies who makes a call. The thread is not enough, because unrelated requests share the threads of a pool."""
 
 import asyncio
+import gc
 import inspect
 import sys
 import threading
 import time
 import weakref
 from collections.abc import Iterator
-from contextvars import ContextVar
+from contextvars import Context, ContextVar
 from dataclasses import dataclass
-from types import FrameType
+from types import CellType, FrameType
 from typing import Any
 
 from .waiting import current_task
@@ -29,6 +30,7 @@ class Worker:
 
 
 _worker: ContextVar[Worker] = ContextVar("holdfast.worker")
+_mark: ContextVar[object] = ContextVar("holdfast.mark")
 
 
 class Place:
@@ -77,7 +79,10 @@ class Place:
         if is_same_thread:
             return any(it is inner.task for it in _awaited_tasks(task))
         _let_suspend(task)
-        return any(_module(frame) in _THREAD_CALLERS for it in _awaited_tasks(task) for frame in _await_chain(it))
+        frames = [frame for it in _awaited_tasks(task) for frame in _await_chain(it)]
+        awaits_thread = any(_module(frame) in _THREAD_CALLERS for frame in frames)
+        # A pool's thread may have inherited the context from an earlier job, and now serve another request.
+        return awaits_thread and (not sys.flags.thread_inherit_context or _holds_current_context(frames))
 
 
 def caller_frames() -> Iterator[FrameType]:
@@ -132,6 +137,17 @@ def _await_chain(task: asyncio.Task[Any]) -> Iterator[FrameType]:
     while frame := getattr(coroutine, "cr_frame", None):
         yield frame
         coroutine = coroutine.cr_await
+
+
+def _holds_current_context(frames: list[FrameType]) -> bool:
+    """Whether one of these coroutines has the very context in which the caller runs, as `asyncio.to_thread` does.
+
+    Without the GIL, `f_locals` can crash if another thread resumes the coroutine.
+    """
+    values = gc.get_referents(*(frame.f_generator for frame in frames))
+    values += gc.get_referents(*(it for it in values if type(it) is CellType))
+    with _mark.set(mark := object()):
+        return any(type(it) is Context and it.get(_mark) is mark for it in values)
 
 
 def _let_suspend(task: asyncio.Task[Any]) -> None:
