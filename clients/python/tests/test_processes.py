@@ -1,10 +1,11 @@
 """Fork, exit, signals, gevent and eventlet, in processes of their own."""
 
 import signal
+import sys
 
 import pytest
 
-from support import BINARY, HOUR, PATIENCE, SHORT, ending, eventually, has_outlived_its_ttl
+from support import BINARY, HOUR, PATIENCE, PROGRAMS, SHORT, ending, eventually, has_outlived_its_ttl
 
 GEVENT = "import gevent.monkey; gevent.monkey.patch_all()"
 EVENTLET = "import eventlet; eventlet.monkey_patch()"
@@ -258,3 +259,12 @@ def test_closing_in_a_signal_handler_releases_only_after_the_block(python, locks
     assert not locks.try_lock(name, wait=0.3)
     holder.proceed()
     assert ending(locks, name) == "released"
+
+
+@pytest.mark.parametrize("method", ["forkserver", "spawn", "fork"])
+def test_only_the_children_that_start_while_a_fake_is_installed_get_a_fake(start, locks, name, method):
+    with locks.lock(name):
+        program = start(sys.executable, f"{PROGRAMS}/fake_children.py", method)
+        used = dict(program.line().split() for _ in range(6))
+    assert [child for child in used if used[child] == "fake"] == ["prepared", "child", "grandchild"]
+    assert [child for child in used if used[child] == "cluster"] == ["before", "subprocess", "after"]

@@ -9,6 +9,7 @@ from .._core.tasks import Operation, Wait
 from .._core.values import Duration, checked_name, seconds
 from .._io.clock import now
 from .._io.runtime import Source
+from ._children import pass_fake_to_children
 from ._runtime import MemoryRuntime
 from ._table import Attempt, Table
 
@@ -26,6 +27,7 @@ class FakeClient(Client):
     @contextmanager
     def installed(self) -> Iterator[FakeClient]:
         """Makes every client of this process use these locks, also in lock objects and jobs that exist already."""
+        pass_fake_to_children()
         earlier, Source.stand_in = Source.stand_in, self._source()
         try:
             yield self
