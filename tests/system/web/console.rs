@@ -10,6 +10,7 @@ mod load_balancers;
 mod on_call;
 mod permissions;
 mod questions;
+mod recovery;
 mod scale;
 mod scenes;
 

@@ -31,14 +31,22 @@ const RECONNECT = new Error('The console is reconnecting to load different data.
 
 export const reconnect = () => connection.abort(RECONNECT);
 
-function noteCluster(cluster) {
+/** Notes and returns whether a node's response comes from a different cluster than the one that is shown. */
+function noteMembership(node, { cluster_id: id }) {
   const known = state.cluster?.cluster_id;
-  if (known && cluster.cluster_id && cluster.cluster_id !== known) {
+  const isOther = Boolean(known && id && id !== known);
+  state.inOtherCluster[isOther ? 'add' : 'delete'](node);
+  return isOther;
+}
+
+function noteCluster(cluster) {
+  if (noteMembership(state.node, cluster)) {
     if (state.node !== location.origin) throw new Error('The node belongs to another cluster.');
     Object.assign(state, noData());
     throw RECONNECT;
   }
   state.cluster = cluster;
+  if (cluster.leader_id !== null) state.inOtherCluster.clear();
   if (state.node === location.origin) state.homeId = cluster.node_id;
   for (const { id, lag } of cluster.members) {
     state.lag.set(id, [...(state.lag.get(id) ?? []), lag ?? 0].slice(-LAG_SAMPLES));
@@ -69,10 +77,14 @@ function noteStatus(status) {
   noteNodes(status.cluster, status.page_urls);
 }
 
-/** Moves to a node that knows a leader, if one answers. The node in use may only be cut off. */
+/**
+ * Moves to a node that knows a leader, if one answers. The node in use may only be cut off. Also moves to the page's own
+ * origin if that now serves another cluster, which the page then follows.
+ */
 async function leaveLeaderless(cluster, signal) {
   const ask = async (node) => {
     const other = await get(`${node}/v1/cluster`, {}, AbortSignal.any([signal, AbortSignal.timeout(PROBE_MS)]));
+    if (noteMembership(node, other) && node === location.origin) return node;
     if (other.leader_id === null || other.cluster_id !== cluster.cluster_id) throw new Error('No leader found.');
     return node;
   };

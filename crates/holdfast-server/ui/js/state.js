@@ -62,6 +62,8 @@ export const noData = () => ({
   cluster: null,
   /** False from a failure until the cluster's health is known again. */
   isClusterCurrent: false,
+  /** The origins that have responded for another cluster since this one last reported a leader. */
+  inOtherCluster: new Set(),
   status: null,
   lag: new Map(),
   /** What the members report about their machines. */
@@ -131,12 +133,15 @@ export const countedMs = ({ restricted, covers_ms: byLockMs, timeline }) =>
   isNarrowed() || restricted ? byLockMs : timeline.covers_ms;
 export const hasNoLeader = () => state.cluster?.leader_id === null;
 export const isLive = () => state.isStreaming && now() - state.heardAt < LIVE_MS && !hasNoLeader();
-/** Whether every node has been tried in vain since the last answer. */
+/** Whether another cluster responds instead of the one that is shown, as after a recovery or a restore. */
+export const isReplaced = () => state.inOtherCluster.size > 0;
+/** Whether the cluster was replaced, or every node has been tried in vain since the last answer. */
 export const isUnreachable = () =>
-  !state.isStreaming &&
-  state.failure !== null &&
-  now() - state.heardAt > TIMEOUT_MS &&
-  state.nodes.every((node) => state.failed.get(node)?.at > state.heardAt);
+  isReplaced() ||
+  (!state.isStreaming &&
+    state.failure !== null &&
+    now() - state.heardAt > TIMEOUT_MS &&
+    state.nodes.every((node) => state.failed.get(node)?.at > state.heardAt));
 /** The node's own report that it was removed, if the console cannot switch to the others. It says nothing about their health. */
 export function removalReport() {
   const { cluster, failure, unreadable } = state;

@@ -7,6 +7,7 @@ import {
   hasNoLeader,
   isHealthKnown,
   isLive,
+  isReplaced,
   isUnreachable,
   mayRead,
   now,
@@ -35,6 +36,7 @@ export function healthWord() {
 }
 
 function unknownWords() {
+  if (isReplaced()) return 'another cluster responds';
   if (!isUnreachable() && !removalReport()) return 'checking';
   const isSilent = canTryAllNodes() && state.unreadable.length === 0;
   return isSilent ? 'no node is responding' : 'this page cannot reach the cluster';

@@ -2,7 +2,16 @@
 
 import { Refusal } from '../api.js';
 import { foreign, h, joined, t } from '../dom.js';
-import { canTryAllNodes, hasNoLeader, isHealthKnown, isUnreachable, mayRead, removalReport, state } from '../state.js';
+import {
+  canTryAllNodes,
+  hasNoLeader,
+  isHealthKnown,
+  isReplaced,
+  isUnreachable,
+  mayRead,
+  removalReport,
+  state,
+} from '../state.js';
 import { button } from './controls.js';
 
 const code = (text) => h('code', text);
@@ -100,9 +109,20 @@ function unreachableBanner() {
   );
 }
 
+function otherClusterBanner() {
+  return banner(
+    'bad',
+    [line('Console', t`is out of date. Another cluster now responds at ${consoleLinks([...state.inOtherCluster])}.`)],
+    next(
+      'open the console there. After a recovery or a restore, keep the old nodes down, or a lock can be granted twice.',
+    ),
+  );
+}
+
 export function problemsView() {
   const { failure, permissions, unreadable } = state;
   const cluster = isHealthKnown() ? state.cluster : null;
+  if (isReplaced()) return otherClusterBanner();
   if (isUnreachable()) return unreachableBanner();
   const removal = removalReport();
   if (removal) {
