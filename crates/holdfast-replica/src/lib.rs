@@ -23,7 +23,7 @@ pub mod storage;
 pub mod backup {
     pub use crate::network::{ProbeResult, SignOfLife, UncheckedNode};
     pub use crate::requests::backup::{BACKUPS_AT_ONCE_MAX, Backup, BackupFailure};
-    pub use crate::start::recover::{Findings, RecoverError, Recovered, Recovery, Survivor};
+    pub use crate::start::recover::{Findings, RecoverError, Recovered, Recovery, Survivor, has_no_state};
     pub use crate::start::restore::{
         RestoreError, RestoreOptions, Restored, RestoredHolds, restore, restore_onto,
     };

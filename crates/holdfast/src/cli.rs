@@ -155,6 +155,16 @@ pub(crate) enum Command {
     Version,
 }
 
+impl Command {
+    fn handles_stop_signals(&self) -> bool {
+        match self {
+            Self::Serve(_) | Self::Dev(_) | Self::Lock(_) | Self::Elect(_) | Self::Chaos(_) => true,
+            Self::Top(args) => args.is_live(),
+            _ => false,
+        }
+    }
+}
+
 /// All commands and options, for parsing, help, man pages and completions.
 fn definition() -> clap::Command {
     help::arrange(Cli::command())
@@ -166,6 +176,9 @@ pub(crate) fn run(cli: Cli, matches: &ArgMatches) -> Result<ExitCode, Failure> {
     let Cli { log, command } = cli;
     if !matches!(command, Command::Serve(_) | Command::Dev(_)) {
         logging::start(&log, "warn")?;
+    }
+    if !command.handles_stop_signals() {
+        crate::process::signals::exit_on_stop_as_process_1()?;
     }
     match command {
         Command::Serve(args) => serve::run(*args, log).map(done),

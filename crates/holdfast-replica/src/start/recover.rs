@@ -16,7 +16,8 @@ use openraft_rt_tokio::TokioRuntime;
 
 pub use self::findings::{Findings, RecoverError, Recovered};
 pub use self::survivor::Survivor;
-pub(crate) use self::switch::{finish, has_no_state};
+pub(crate) use self::switch::finish;
+pub use self::switch::has_no_state;
 use crate::runtime::env::{Disk, NodeId};
 use crate::storage::disk::DirectoryDisk;
 use crate::storage::node_store::read_high_water_mark;

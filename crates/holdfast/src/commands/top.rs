@@ -58,6 +58,13 @@ pub(crate) struct TopArgs {
     client: ClientArgs,
 }
 
+impl TopArgs {
+    /// Whether the command shows the live view, which handles signals itself.
+    pub(crate) fn is_live(&self) -> bool {
+        !self.once && !self.json && std::io::stdout().is_terminal() && std::io::stdin().is_terminal()
+    }
+}
+
 fn parse_interval(text: &str) -> Result<Duration, String> {
     let interval = duration::parse(text)?;
     match INTERVAL.contains(&interval) {
@@ -68,10 +75,10 @@ fn parse_interval(text: &str) -> Result<Duration, String> {
 
 /// Shows the live view until the user quits, or prints one frame if there is no terminal.
 pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
+    let is_live = args.is_live();
     args.client.timeout = args.client.timeout.min(CALL_TIMEOUT);
     let source = Source::new(args.client)?;
     let client = source.client();
-    let is_terminal = std::io::stdout().is_terminal() && std::io::stdin().is_terminal();
     runtime::for_client()?.block_on(async {
         // Without permission to read all locks, the view would look like that of an idle cluster.
         let one_lock = Page { prefix: args.filter.prefix(), limit: Some(1), after: None };
@@ -91,7 +98,7 @@ pub(crate) fn run(mut args: TopArgs) -> Result<ExitCode, Failure> {
             )?;
             return Ok(ExitCode::SUCCESS);
         }
-        match is_terminal && !args.once {
+        match is_live {
             true => live(sampler, first, args.interval).await,
             false => once(sampler, first, args.interval).await,
         }

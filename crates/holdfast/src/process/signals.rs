@@ -1,9 +1,23 @@
-//! Signal handling for nodes. The first SIGTERM or SIGINT starts a graceful shutdown, and a second one exits immediately.
+//! Signal handling. At a node, the first SIGTERM or SIGINT starts a graceful shutdown, and a second one exits immediately.
 
 use holdfast_tls::Certificates;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
+use super::runtime;
 use crate::output::exit::Failure;
+
+/// Makes SIGTERM and SIGINT end process 1 of a container, which the kernel otherwise protects from them.
+pub(crate) fn exit_on_stop_as_process_1() -> Result<(), Failure> {
+    if std::process::id() != 1 {
+        return Ok(());
+    }
+    let runtime = runtime::single_threaded()?;
+    let mut signals = runtime.block_on(async { StopSignals::new() })?;
+    std::thread::Builder::new()
+        .spawn(move || std::process::exit(128 + runtime.block_on(signals.next())))
+        .map(drop)
+        .map_err(|error| Failure::other(format!("cannot start a thread: {error}")))
+}
 
 /// Keeps SIGHUP, SIGUSR1 and SIGUSR2 from ending the process, as they would by default: tools that rotate logs send them to all
 /// nodes at the same minute. SIGHUP reloads the certificates. Within a runtime only.

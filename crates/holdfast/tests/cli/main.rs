@@ -34,6 +34,7 @@ mod otel;
 mod other_processes;
 mod outcomes;
 mod privileges;
+mod process_1;
 mod processes;
 mod pty;
 mod released;

@@ -57,7 +57,7 @@ pub(crate) fn finish(directory: &Path) -> io::Result<()> {
 }
 
 /// Whether a directory is missing, or is known to have neither state files nor a committed recovery.
-pub(crate) fn has_no_state(directory: &Path) -> bool {
+pub fn has_no_state(directory: &Path) -> bool {
     match state_files(directory) {
         Ok(names) => names.is_empty() && !directory.join(READY).exists(),
         Err(error) => error.kind() == ErrorKind::NotFound,

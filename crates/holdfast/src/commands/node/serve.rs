@@ -78,6 +78,7 @@ pub(crate) fn raise_descriptor_limit() {
 /// Flags and environment first, then the file.
 pub(crate) fn options(args: ServeArgs, log: LogArgs) -> Result<ServeOptions, Failure> {
     let file = config_file::read(args.config.as_deref())?;
+    config_file::check_data_dir(args.data_dir.as_deref(), &file)?;
     let given = ServeOptions {
         node_id: args.node_id,
         listen: args.listen,
