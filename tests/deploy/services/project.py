@@ -48,7 +48,8 @@ class Project:
                 service.stop()
 
     def docker_function(self) -> str:
-        """Defines `docker` for a shell script that works on the nodes' volumes while the project is down."""
+        """Defines `docker` for a shell script that runs `certs`, or works on the nodes' volumes while the project is down."""
+        certs = self.services["certs"]
         nodes = "".join(
             f'{node.name}() {{ {node.volume_script()} {shell_line(node.sandboxed(self.image.entrypoint))} "$@"; }}\n'
             for node in self.nodes
@@ -58,6 +59,8 @@ class Project:
             'compose rm -sf') ;;
             'compose run --rm -T --no-deps '*) "${{@:6}}" ;;
             'compose run --rm -T '*) "${{@:5}}" ;;
+            'compose run --rm certs'*) {shell_line(certs.sandboxed(certs.command()))} "${{@:5}}" ;;
+            'compose run --rm --entrypoint '*' certs '*) {shell_line(certs.sandboxed([]))} "$5" "${{@:7}}" ;;
             # Like Docker, `rm` fails for a missing volume unless it has -f, and still removes the others.
             'volume rm '*) (cd {shlex.quote(str(self.directory))} && rm -r "${{@:3}}") ;;
             *) echo "the tests do not know: docker $*" >&2 && return 1 ;;

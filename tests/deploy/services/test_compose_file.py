@@ -7,6 +7,7 @@ import shlex
 import shutil
 import socket
 import ssl
+import subprocess
 import tempfile
 import textwrap
 import time
@@ -21,7 +22,9 @@ from waiting import PATIENCE_S, eventually
 
 REPOSITORY = Path(__file__).resolve().parents[3]
 HOLDFAST = Path(os.environ["HOLDFAST_BINARY"])
-ENDPOINTS = ["https://127.0.0.1:7101", "https://127.0.0.1:7102", "https://127.0.0.1:7103"]
+PORTS = [7101, 7102, 7103]
+ENDPOINTS = [f"https://127.0.0.1:{port}" for port in PORTS]
+# Up to 0.15.0, the manual enabled the Redis port with this value of COMPOSE_FILE.
 WITH_REDIS = "docker-compose.yml:deploy/compose/redis.yml"
 # The checkout belongs to an ordinary user, so `certs` needs its capabilities to write there.
 CHECKOUT_OWNER = 1000
@@ -31,6 +34,10 @@ def block_of_the_manual(containing: str) -> str:
     blocks: list[str] = re.findall(r"(?s)```\w+\n(.*?)```", (REPOSITORY / "docs/operate/compose.md").read_text())
     (block,) = [block for block in blocks if containing in block]
     return textwrap.dedent(block)
+
+
+def succeeds(*command: str | Path) -> bool:
+    return subprocess.run(command, capture_output=True, timeout=PATIENCE_S).returncode == 0
 
 
 class ComposeFile(unittest.TestCase):
@@ -65,6 +72,18 @@ class ComposeFile(unittest.TestCase):
     def as_client(self, *command, endpoints=ENDPOINTS):
         variables = {"HOLDFAST_CERTS": str(self.certs), "HOLDFAST_ENDPOINTS": ",".join(endpoints)}
         return run(*command, variables=variables, cwd=self.checkout)
+
+    def write_override(self, text: str) -> None:
+        (self.checkout / "docker-compose.override.yml").write_text(text)
+
+    def shell(self, project: Project, script: str) -> str:
+        return run("bash", "-ec", project.docker_function() + script, cwd=self.checkout)
+
+    def days_left(self, authority: Path, port: int = 7101) -> int:
+        """Returns the remaining lifetime of the certificate that a node presents."""
+        tls = ssl.create_default_context(cafile=authority)
+        with tls.wrap_socket(socket.create_connection(("127.0.0.1", port)), server_hostname="localhost") as stream:
+            return round((ssl.cert_time_to_seconds(stream.getpeercert()["notAfter"]) - time.time()) / 86400)
 
     def holdfast(self, *arguments, **options):
         return json.loads(self.as_client(HOLDFAST, *arguments, "--json", **options))
@@ -140,11 +159,6 @@ class ComposeFile(unittest.TestCase):
         self.assertEqual(modes, {"billing": 0o600, "client": 0o600, "operator": 0o600})
 
     def test_certificates_that_end_soon_are_renewed_while_the_nodes_run(self):
-        def days_left():
-            tls = ssl.create_default_context(cafile=self.certs / "ca.crt")
-            with tls.wrap_socket(socket.create_connection(("127.0.0.1", 7101)), server_hostname="localhost") as stream:
-                return round((ssl.cert_time_to_seconds(stream.getpeercert()["notAfter"]) - time.time()) / 86400)
-
         with self.compose_up() as project:
             certs = project.services["certs"]
             renewal = project.services["renew-certs"]
@@ -152,13 +166,73 @@ class ComposeFile(unittest.TestCase):
             old = (self.certs / "tls.crt").read_text()
             certs.run(*certs.command(), "renew", "--all", "--valid-for=33d")
             self.assertNotEqual((self.certs / "tls.crt").read_text(), old)
-            eventually("the node has the short certificate", lambda: days_left() == 33)
+            eventually("the node has the short certificate", lambda: self.days_left(self.certs / "ca.crt") == 33)
             renewal.start()
-            eventually("the node has a new certificate", lambda: days_left() == 365)
+            eventually("the node has a new certificate", lambda: self.days_left(self.certs / "ca.crt") == 365)
             self.holdfast("acquire", "db")
 
             certs.run(*certs.command(), "client", "guest", "--valid-for=2h")
             self.assertIn("guest: skipped", certs.run(*certs.command()))
+
+    def test_the_nodes_certificates_are_renewed_after_the_clients_directory_was_deleted(self) -> None:
+        with self.compose_up() as project:
+            renewal = project.services["renew-certs"]
+            pause = ["--pgroup", str(renewal.process.pid), "--exact", "sleep"]
+            eventually("the first renewal is over", lambda: succeeds("pgrep", *pause))
+            authority = Path(shutil.copy(self.certs / "ca.crt", self.directory))
+            self.shell(project, "docker compose run --rm certs renew --all --valid-for=33d")
+            eventually("the node has the short certificate", lambda: self.days_left(authority) == 33)
+
+            shutil.rmtree(self.checkout / "certs")
+            run("pkill", *pause)
+            eventually("all nodes have new certificates", lambda: all(self.days_left(authority, port) == 365 for port in PORTS))
+
+            eventually("the second renewal is over", lambda: succeeds("pgrep", *pause))
+            renewal.stop()
+            renewal.start()
+            eventually("the restart has written the directory again", (self.certs / "revoked.crl").exists)
+            self.holdfast("acquire", "db")
+
+    def test_the_steps_of_the_manual_replace_the_ca_while_the_nodes_run(self) -> None:
+        def is_served(certs: Path, endpoint: str) -> bool:
+            files = ["--cacert", self.certs / "ca.crt", "--cert", certs / "tls.crt", "--key", certs / "tls.key"]
+            return succeeds("curl", "--fail", *files, f"{endpoint}/v1/whoami")
+
+        with self.compose_up() as project:
+            grant = self.holdfast("acquire", "kept", "--ttl=1h")
+            old = Path(shutil.copytree(self.certs, self.directory / "old"))
+            self.shell(project, "docker compose run --rm certs client former; docker compose run --rm certs revoke former")
+            self.shell(project, "docker compose run --rm certs client guest --valid-for=2h")
+
+            self.shell(project, block_of_the_manual("certs ca --ca"))
+            self.assertTrue(all(is_served(old, endpoint) for endpoint in ENDPOINTS))
+            self.shell(project, "docker compose run --rm certs revoke guest")
+            self.shell(project, block_of_the_manual("renew . --all"))
+            eventually("the new CA is trusted", lambda: all(is_served(self.certs, endpoint) for endpoint in ENDPOINTS))
+            self.assertTrue(all(is_served(old, endpoint) for endpoint in ENDPOINTS))
+            self.shell(project, block_of_the_manual("--entrypoint sed"))
+            eventually("the old CA is rejected", lambda: not any(is_served(old, endpoint) for endpoint in ENDPOINTS))
+            self.assertNotIn((old / "ca.crt").read_text(), (self.certs / "ca.crt").read_text())
+
+            self.restart(project)
+            self.assertEqual(self.holdfast("get", "kept")["holders"][0]["fence"], grant["fence"])
+            for name in ["former", "guest"]:
+                self.assertFalse(is_served(self.checkout / "certs" / name, ENDPOINTS[0]), f"{name} was revoked")
+
+    def test_the_general_steps_for_a_new_ca_are_rejected_and_their_remains_are_harmless(self) -> None:
+        with self.compose_up() as project:
+            certs = project.services["certs"]
+            new = project.source_of({"type": "volume", "source": "ca"}) / "new"
+            for arguments in [["ca", "--ca", "new"], ["renew", "--all", "--ca=new"]]:
+                done = subprocess.run(certs.sandboxed([*certs.command(), *arguments]), capture_output=True, text=True)
+                self.assertEqual(done.returncode, 64, done.stderr)
+                self.assertIn("Replace the CA", done.stderr)
+            self.assertFalse(new.exists())
+
+            # Releases up to 0.15.0 accepted the option, and left this directory in the volume.
+            run(HOLDFAST, "certs", "ca", "--ca", new)
+            certs.run(*certs.command())
+            self.assertEqual({path.name for path in self.certs.parent.iterdir()}, {"client", "operator"})
 
     def test_data_that_was_moved_without_certificates_serves_plain_clients_only_on_request(self) -> None:
         with self.compose_up() as project:
@@ -191,7 +265,30 @@ class ComposeFile(unittest.TestCase):
             self.assertEqual(node["environment"]["HOLDFAST_PEER_ADVERTISE"], f"{name}:7201")
 
     def test_debians_older_compose_reads_the_files_too(self):
-        run("docker-compose", "config", "--quiet", variables={"COMPOSE_FILE": WITH_REDIS}, cwd=self.checkout)
+        expected = run("docker-compose", "config", variables={"COMPOSE_FILE": WITH_REDIS}, cwd=self.checkout)
+        self.write_override(block_of_the_manual("extends"))
+        self.assertEqual(run("docker-compose", "config", cwd=self.checkout), expected)
+
+    def test_an_existing_compose_file_variable_gives_the_same_services_as_the_manuals_override_file(self) -> None:
+        expected = read_config(self.checkout, {"COMPOSE_FILE": WITH_REDIS})["services"]
+        self.write_override(block_of_the_manual("extends"))
+        for variables in [{}, {"COMPOSE_FILE": WITH_REDIS}, {"COMPOSE_FILE": f"{WITH_REDIS}:docker-compose.override.yml"}]:
+            self.assertEqual(read_config(self.checkout, variables)["services"], expected, variables)
+
+    def test_a_node_keeps_its_bind_mount_when_the_redis_port_is_enabled(self) -> None:
+        self.write_override(block_of_the_manual("extends").replace("  n1:\n", "  n1:\n    volumes: [./n1:/var/lib/holdfast]\n"))
+        node = read_config(self.checkout, {})["services"]["n1"]
+        self.assertEqual({it["target"]: it["source"] for it in node["volumes"]}["/var/lib/holdfast"], f"{self.checkout}/n1")
+        self.assertIn("HOLDFAST_REDIS_LISTEN", node["environment"])
+
+    def test_only_the_services_of_an_application_that_take_locks_join_the_clusters_network(self) -> None:
+        application = self.directory / "shop"
+        application.mkdir()
+        (application / "docker-compose.yml").write_text("services: {worker: {image: worker}, db: {image: postgres}}")
+        (application / "docker-compose.override.yml").write_text(block_of_the_manual("external"))
+        config = json.loads(run("docker", "compose", "config", "--format=json", cwd=application))
+        networks = {name: {config["networks"][key]["name"] for key in it["networks"]} for name, it in config["services"].items()}
+        self.assertEqual(networks, {"worker": {"shop_default", "holdfast_default"}, "db": {"shop_default"}})
 
     def test_plain_http_can_be_allowed(self):
         with self.compose_up(HOLDFAST_TLS="both"):
@@ -227,7 +324,7 @@ class ComposeFile(unittest.TestCase):
                 shutil.rmtree(project.source_of({"type": "volume", "source": volume}))
             # Docker gives a container's standard input to its user, who can then open /dev/stdin.
             shutil.chown(self.checkout / "before-upgrade.hfbackup", 65532)
-            output = run("bash", "-ec", project.docker_function() + block_of_the_manual("restore"), cwd=self.checkout)
+            output = self.shell(project, block_of_the_manual("restore"))
             first, *others = re.findall(r"new cluster +(\w+)", output)
             self.assertEqual(others, [first, first], output)
             project.up()
@@ -240,7 +337,7 @@ class ComposeFile(unittest.TestCase):
             self.holdfast("cluster", "remove", "3")
             project.down()
             shutil.rmtree(project.source_of({"type": "volume", "source": "n3-data"}))
-            (self.checkout / "docker-compose.override.yml").write_text(block_of_the_manual("HOLDFAST_JOIN"))
+            self.write_override(block_of_the_manual("HOLDFAST_JOIN"))
             project.reconfigure(self.checkout, {})
             project.up()
             self.holdfast("cluster", "add", "4")
@@ -257,7 +354,7 @@ class ComposeFile(unittest.TestCase):
             for name, node_id in new_ids.items():
                 shutil.rmtree(project.source_of({"type": "volume", "source": f"{name}-data"}))
                 override += f"  {name}:\n" + entry.replace('"4"', f'"{node_id}"')
-            (self.checkout / "docker-compose.override.yml").write_text(override)
+            self.write_override(override)
             project.reconfigure(self.checkout, {})
             project.up()
             for node_id in new_ids.values():
@@ -274,17 +371,31 @@ class ComposeFile(unittest.TestCase):
             self.assertEqual(project.services["n1"].run("cat", "/etc/holdfast/certs/ca.crt").strip(), authority.strip())
             self.assertIn("has lost the CA", project.services["certs"].log.read_text())
 
+    def test_a_lost_ca_is_replaced_once_the_nodes_certificates_are_removed(self) -> None:
+        (command,) = re.findall(r"`(docker volume rm \S+-certs.*?)`", (REPOSITORY / "docs/operate/compose.md").read_text())
+        with self.compose_up() as project:
+            grant = self.holdfast("acquire", "kept", "--ttl=1h")
+            authority = (self.certs / "ca.crt").read_text()
+            project.down()
+            shutil.rmtree(project.source_of({"type": "volume", "source": "ca"}))
+            self.shell(project, command)
+            project.up()
+            self.assertNotEqual((self.certs / "ca.crt").read_text(), authority)
+            self.assertEqual(self.holdfast("get", "kept")["holders"][0]["fence"], grant["fence"])
+
     def test_a_node_can_read_the_public_cas(self):
         with self.compose_up() as project:
             self.assertIn("BEGIN CERTIFICATE", project.services["n1"].run("cat", "/etc/ssl/certs/ca-certificates.crt"))
 
     def test_the_upstream_redis_is_passed_to_every_node(self):
-        config = read_config(self.checkout, {"COMPOSE_FILE": WITH_REDIS, "HOLDFAST_REDIS_UPSTREAM": "redis://old:6379"})
+        self.write_override(block_of_the_manual("extends"))
+        config = read_config(self.checkout, {"HOLDFAST_REDIS_UPSTREAM": "redis://old:6379"})
         for name in ["n1", "n2", "n3"]:
             self.assertEqual(config["services"][name]["environment"]["HOLDFAST_REDIS_UPSTREAM"], "redis://old:6379")
 
     def test_the_redis_ports_grant_a_lock_once_and_the_sentinels_name_a_node(self):
-        with self.compose_up(COMPOSE_FILE=WITH_REDIS) as project:
+        self.write_override(block_of_the_manual("extends"))
+        with self.compose_up() as project:
             takes = [self.redis(("127.0.0.1", port), f"SET job {port} NX") for port in [17301, 17302, 17303]]
             self.assertEqual(takes, [["+OK"], ["$-1"], ["$-1"]])
             for address in project.network.addresses.values():
