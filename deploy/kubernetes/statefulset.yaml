@@ -112,7 +112,10 @@ spec:
         - name: configuration
           configMap: {name: holdfast}
   volumeClaimTemplates:
-    - metadata:
+    # The API server adds apiVersion and kind, so Argo CD would report a template without them as out of sync.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

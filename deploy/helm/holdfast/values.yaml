@@ -30,6 +30,15 @@ maxClusterVersion: 0
 # A Job that makes Helm wait until the cluster is available, after each installation and upgrade.
 readyHook:
   enabled: true
+# Settings for the pods that call the cluster and then exit: those of readyHook, accessPolicy, backup.cronJob and `helm test`.
+jobs:
+  # Add limits.cpu if a ResourceQuota requires it. The container that uploads a backup uses backup.cronJob.resources.
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 128Mi}
+  # These pods never finish if a service mesh injects a sidecar that keeps running, so disable the injection here.
+  podLabels: {}
+  podAnnotations: {}
 
 resources:
   requests: {cpu: 500m, memory: 512Mi}
@@ -144,7 +153,8 @@ networkPolicy:
 antiAffinity: required
 # How long a new pod must be ready before the next one is replaced.
 minReadySeconds: 10
-# On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# On OpenShift, set runAsUser, runAsGroup and fsGroup to null. Use --values or --set, because Helm 4.2 ignores a null in a
+# parent chart's own values.yaml.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

@@ -16,6 +16,8 @@ from control_plane import PATIENCE_S, control_plane
 ROOT = Path(__file__).resolve().parents[3]
 CHART = ROOT / "deploy/helm/holdfast"
 EVERYTHING = ["--values", Path(__file__).with_name("everything.yaml").resolve()]
+# 0.15.0, whose chart has no `jobs` values and no type in its claim template.
+OLD_RELEASE = "3ce2bd7"
 # These resources of other projects are declared without their schemas.
 CUSTOM = {"cert-manager.io": ["Issuer", "Certificate"], "monitoring.coreos.com": ["ServiceMonitor", "PrometheusRule"]}
 
@@ -85,6 +87,14 @@ class NamespaceTest(unittest.TestCase):
 
     def helm(self, values="", *args, release="holdfast"):
         return self.output(self.try_helm(values, *args, release=release))
+
+    def old_release(self):
+        """Returns a directory with the deployment files of OLD_RELEASE."""
+        directory = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        archive = subprocess.run(["git", "archive", OLD_RELEASE, "deploy", "monitoring"], cwd=ROOT, stdout=subprocess.PIPE)
+        self.assertEqual(archive.returncode, 0, "this test needs the history: run git fetch --unshallow")
+        subprocess.run(["tar", "--extract"], input=archive.stdout, cwd=directory, check=True)
+        return directory
 
     def assert_refused(self, values, *texts):
         done = self.try_helm(values)

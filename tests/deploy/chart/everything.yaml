@@ -4,6 +4,7 @@ replicas: 1
 leaderPriorities: {"0": -1}
 issuers: [{issuer: https://public.example}, {issuer: https://private.example, ca: /etc/holdfast-certs/ca.crt}]
 resources: {limits: {memory: 4Gi}}
+jobs: {resources: {limits: {cpu: 1}}, podLabels: {mesh: skip}, podAnnotations: {mesh.example/inject: "false"}}
 storage: {size: 20Gi, className: fast}
 tls:
   certManager: {enabled: true, extraDnsNames: [locks.example]}

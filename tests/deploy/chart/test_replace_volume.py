@@ -64,6 +64,19 @@ class ReplaceVolume(KubeletTest):
         self.helm("", "--reset-then-reuse-values")
         self.assertIn("node_id = 5", self.get("configmap", "holdfast")["data"]["holdfast-1.toml"])
 
+    def test_a_release_whose_fields_another_program_owns_gets_a_new_node(self):
+        self.helm()
+        self.start_nodes(3)
+        # Flux applies the release under its own name.
+        manifest = self.output(self.call("helm", "get", "manifest", "holdfast"))
+        self.kubectl("apply", "--server-side", "--force-conflicts", "--field-manager=helm-controller", "--filename=-", stdin=manifest)
+        self.assert_replaced_by(4)
+
+    def test_a_release_without_server_side_apply_gets_a_new_node(self):
+        self.helm("", "--server-side=false")
+        self.start_nodes(3)
+        self.assert_replaced_by(4)
+
     def test_the_plain_manifests_get_a_new_node(self):
         self.kubectl("apply", "--filename", ROOT / "deploy/kubernetes")
         self.start_nodes(3)

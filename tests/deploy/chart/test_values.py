@@ -1,8 +1,10 @@
 """Checks the objects that the chart's values produce on a real API server."""
 
 import json
+import shutil
+import tempfile
 
-from cluster import EVERYTHING, ROOT, NamespaceTest
+from cluster import CHART, EVERYTHING, ROOT, NamespaceTest
 
 
 class Values(NamespaceTest):
@@ -51,6 +53,20 @@ class Values(NamespaceTest):
         self.assertEqual(sum("alert" in rule for rule in alerts), (ROOT / "monitoring/alerts.yml").read_text().count("- alert:"))
         dashboard = self.get("configmap", "holdfast-dashboard")["data"]["holdfast.json"]
         self.assertEqual(dashboard, (ROOT / "monitoring/dashboard.json").read_text())
+
+    def test_a_copy_of_the_chart_has_the_alerts_and_the_dashboard(self):
+        copy = shutil.copytree(CHART, f"{self.enterContext(tempfile.TemporaryDirectory())}/chart", symlinks=True)
+        original, copied = (self.output(self.call("helm", "template", chart, *EVERYTHING)) for chart in [CHART, copy])
+        self.assertEqual(copied, original)
+
+    def test_the_claim_template_has_the_type_that_the_api_server_adds_to_that_of_an_old_release(self):
+        self.kubectl("apply", "--filename", self.old_release() / "deploy/kubernetes")
+        (stored,) = self.get("statefulset", "holdfast")["spec"]["volumeClaimTemplates"]
+        manifest = ROOT / "deploy/kubernetes/statefulset.yaml"
+        (ours,) = json.loads(self.kubectl("create", "--dry-run=client", "--output=json", "--filename", manifest))["spec"]["volumeClaimTemplates"]
+        self.assertEqual((ours.get("apiVersion"), ours.get("kind")), (stored["apiVersion"], stored["kind"]))
+        # The API server rejects any real change to the template.
+        self.kubectl("apply", "--filename", manifest)
 
     def test_the_cap_on_the_cluster_version_is_a_variable_that_older_releases_ignore(self):
         for cap, expected in [(6, ["6"]), (0, [])]:

@@ -1,5 +1,6 @@
 """A disposable copy of this machine, with its own address and a shell that stays open between commands."""
 
+import os
 import re
 import subprocess
 from contextlib import ExitStack
@@ -57,6 +58,12 @@ class Machine:
         except AssertionError as error:
             raise AssertionError(self.log.read_text()) from error
         return output.decode()
+
+    def new_files(self) -> list[str]:
+        """Returns the files and directories that this machine has, and the real one does not."""
+        upper = self.root.with_name("upper")
+        paths = (f"/{path.relative_to(upper)}" for path in upper.rglob("*"))
+        return sorted(path for path in paths if not os.path.lexists(path))
 
     def wait_until(self, condition: str) -> None:
         self.run(f"until {condition}; do sleep 1; done")

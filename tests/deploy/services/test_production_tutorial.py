@@ -18,6 +18,10 @@ START_NODE = """
 install -d -o holdfast -g holdfast -m 700 /var/lib/holdfast
 setpriv --reuid holdfast --regid holdfast --clear-groups holdfast serve --config /etc/holdfast/holdfast.toml &
 """
+# Evaluates the file as needrestart does, and prints the overrides that match these services. 0 means "do not restart".
+NEEDRESTART_OVERRIDES = r"""perl -e 'do "/etc/needrestart/conf.d/holdfast.conf"; die $@ if $@;
+  for $unit ("holdfast.service", "ssh.service") { $unit =~ $_ and print "$unit $nrconf{override_rc}{$_}\n" for keys %{$nrconf{override_rc}} }'"""
+SYSTEM_RECORDS = r"/var/(cache|log|lib/dpkg)/|/etc/\w+-$|/etc/\.pwd\.lock$"
 
 
 class ProductionCluster(Tutorial):
@@ -110,6 +114,14 @@ class ProductionCluster(Tutorial):
         node.run("test -s /etc/holdfast/certs/tls.crt")
         node.run("mkdir /var/lib/holdfast/node-store && touch /var/lib/holdfast/identity.hf && dpkg --purge holdfast")
         self.assertEqual(node.run("ls -A /var/lib/holdfast"), "lost+found\n")
+
+    def test_the_package_excludes_its_service_from_needrestart_and_leaves_nothing_after_a_purge(self) -> None:
+        node = self.machine("n1.example")
+        shutil.copytree(built_package(), node.home, dirs_exist_ok=True)
+        node.run("dpkg -i holdfast_*.deb")
+        self.assertEqual(node.run(NEEDRESTART_OVERRIDES), "holdfast.service 0\n")
+        node.run("dpkg --purge holdfast")
+        self.assertEqual([path for path in node.new_files() if not re.match(SYSTEM_RECORDS, path)], [])
 
 
 @functools.cache

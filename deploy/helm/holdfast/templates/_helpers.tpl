@@ -109,9 +109,19 @@ env:
   {{- if ne $root.Values.tls.mode "none" }}
   - {name: HOLDFAST_CERTS, value: /etc/holdfast-certs}
   {{- end }}
-resources:
-  requests: {cpu: 10m, memory: 32Mi}
-  limits: {memory: 128Mi}
+{{- /* After --reuse-values, a release from an older chart has no `jobs`. */}}
+{{- $default := fromYaml "{requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}" }}
+resources: {{ ($root.Values.jobs).resources | default $default | toJson }}
+{{- end }}
+
+{{/* The labels of a pod that exits. The arguments are the root, the end of its name and further labels. */}}
+{{- define "holdfast.jobLabels" -}}
+{{- $name := printf "%s-%s" (include "holdfast.name" (first .)) (index . 1) }}
+{{- merge (dict "app.kubernetes.io/name" $name) (last . | default dict) (((first .).Values.jobs).podLabels | default dict) | toJson }}
+{{- end }}
+
+{{- define "holdfast.jobAnnotations" -}}
+{{ (.Values.jobs).podAnnotations | default dict | toJson }}
 {{- end }}
 
 {{/* A pod that asks for the cluster's status, which a node's certificate may do under any access policy.

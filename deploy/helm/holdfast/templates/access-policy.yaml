@@ -22,7 +22,9 @@ spec:
   template:
     metadata:
       # With the nodes' label, the Services and the disruption budget would count this pod.
-      labels: {app.kubernetes.io/name: {{ $name }}-access}
+      labels: {{ include "holdfast.jobLabels" (list . "access" dict) }}
+      # A finished Job does not run again. With the checksum, `kubectl apply` fails instead of ignoring a changed policy.
+      annotations: {{ merge (dict "checksum/policy" (sha256sum .Values.accessPolicy)) (include "holdfast.jobAnnotations" . | fromJson) | toJson }}
     spec:
       {{- include "holdfast.podSettings" . | nindent 6 }}
       restartPolicy: Never

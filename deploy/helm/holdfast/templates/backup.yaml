@@ -16,7 +16,8 @@ spec:
       activeDeadlineSeconds: {{ int $job.activeDeadlineSeconds }}
       template:
         metadata:
-          labels: {{ merge (dict "app.kubernetes.io/name" (printf "%s-backup" $name)) ($job.podLabels | default dict) | toJson }}
+          labels: {{ include "holdfast.jobLabels" (list . "backup" $job.podLabels) }}
+          annotations: {{ include "holdfast.jobAnnotations" . }}
         spec:
           {{- include "holdfast.podSettings" . | nindent 10 }}
           {{- with $job.serviceAccountName }}

@@ -41,7 +41,7 @@ metadata:
   labels:
     {{- include "holdfast.labels" (list $ .labels) | nindent 4 }}
 spec:
-  {{- $.Files.Get "files/alerts.yml" | nindent 2 }}
+  {{- $.Files.Get "monitoring/alerts.yml" | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- with .Values.monitoring.dashboard }}
@@ -54,6 +54,6 @@ metadata:
   labels:
     {{- include "holdfast.labels" (list $ .labels) | nindent 4 }}
 data:
-  holdfast.json: {{ $.Files.Get "files/dashboard.json" | toJson }}
+  holdfast.json: {{ $.Files.Get "monitoring/dashboard.json" | toJson }}
 {{- end }}
 {{- end }}

@@ -24,7 +24,8 @@ spec:
   ttlSecondsAfterFinished: 86400
   template:
     metadata:
-      labels: {app.kubernetes.io/name: {{ $name }}-ready}
+      labels: {{ include "holdfast.jobLabels" (list . "ready" dict) }}
+      annotations: {{ include "holdfast.jobAnnotations" . }}
     spec:
       {{- include "holdfast.statusPod" (list . "[cluster, status]" "10m") | nindent 6 }}
 {{- end }}
