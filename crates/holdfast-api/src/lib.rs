@@ -6,6 +6,7 @@ mod access;
 mod body;
 mod code;
 mod declare;
+mod duration;
 mod election;
 mod fields;
 mod force;
@@ -30,6 +31,7 @@ mod watching;
 pub use access::{AccessApplied, AccessText, ApplyAccessRequest, WhoAmI};
 pub use body::{BYTE_ORDER_MARK, Field, FieldKind, InvalidArgument, Presence, RequestBody, read_body};
 pub use code::ErrorCode;
+pub use duration::parse_duration;
 pub use election::{
     CampaignRequest, Election, HandOverRequest, HandedOver, Leader, Leadership, ProclaimRequest,
     ResignRequest,

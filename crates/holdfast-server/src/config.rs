@@ -2,7 +2,6 @@
 
 mod address;
 mod audit;
-mod duration;
 mod issuers;
 mod memory;
 mod options;
@@ -24,7 +23,6 @@ use holdfast_service::redis::upstream::UpstreamConfig;
 pub use holdfast_service::{AuditConfig, AuditLevel, BackupPlan};
 use holdfast_tls::NodeTls;
 
-pub use self::duration::parse_duration;
 pub(crate) use self::issuers::parse_key_url;
 pub use self::issuers::{IssuerConfig, KeyLocation};
 pub use self::memory::TableBudget;

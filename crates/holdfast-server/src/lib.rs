@@ -22,7 +22,7 @@ mod traces;
 pub use config::{
     AuditConfig, AuditLevel, BackupPlan, ConfigError, IssuerConfig, KeyLocation, LISTEN_DEFAULT,
     LOG_LEVEL_DEFAULT, LogFormat, OtelVariables, PEER_LISTEN_DEFAULT, PortConfig, RedisConfig, ServeConfig,
-    ServeOptions, TableBudget, TraceConfig, first_members, parse_duration,
+    ServeOptions, TableBudget, TraceConfig, first_members,
 };
 pub use dev::{DevCluster, DevOptions, dev_cluster};
 pub use error::ServeError;

@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use holdfast_replica::backup::{Backup, BackupFailure, BackupHeader, BadBackup, NewFile, Summary};
 use holdfast_replica::start::NodeReplica;
@@ -222,8 +222,7 @@ impl OwnFiles {
     }
 
     fn name(&self, header: &BackupHeader) -> String {
-        let at = UNIX_EPOCH + Duration::from_millis(header.taken_unix_ms);
-        let at = humantime::format_rfc3339_millis(at).to_string();
+        let at = crate::timestamp::rfc_3339(header.taken_unix_ms);
         let at: String = at.chars().filter(char::is_ascii_alphanumeric).collect();
         format!("{}{at}-{}{SUFFIX}", self.prefix, header.applied_index)
     }

@@ -21,6 +21,7 @@ mod redis_clients;
 mod service;
 mod stream_pacing;
 mod throttle;
+mod timestamp;
 mod token_hashes;
 
 pub use access::{AuditConfig, AuditLevel, AuditLog, KeySource};

@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::chain::{Certificate, issuers};
 use crate::files::{CA_CRT, TLS_CRT};
+use crate::timestamp::rfc_3339_seconds;
 
 /// From this long before a certificate expires, `holdfast certs renew` renews it. No warning comes earlier.
 pub const EXPIRY_WARNING: Duration = Duration::from_secs(30 * 86_400);
@@ -69,7 +70,7 @@ impl Expiry {
             (true, TLS_CRT) => ("an intermediate CA in tls.crt", "Get a new chain from your CA"),
             (true, _) => (CA_CRT, "Replace the CA"),
         };
-        Some(format!("{what} {when}, at {}. {remedy}", humantime::format_rfc3339_seconds(self.at)))
+        Some(format!("{what} {when}, at {}. {remedy}", rfc_3339_seconds(self.at)))
     }
 }
 

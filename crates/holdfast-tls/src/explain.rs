@@ -204,8 +204,8 @@ fn host_in(name: &str) -> Option<&str> {
     Some(host.trim_matches(['"', ')']))
 }
 
-fn date(time: UnixTime) -> humantime::Rfc3339Timestamp {
-    humantime::format_rfc3339_seconds(system_time(time))
+fn date(time: UnixTime) -> String {
+    crate::timestamp::rfc_3339_seconds(system_time(time))
 }
 
 fn system_time(time: UnixTime) -> SystemTime {

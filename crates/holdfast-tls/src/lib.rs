@@ -26,6 +26,7 @@ mod pem;
 mod revocation;
 #[cfg(test)]
 mod tests;
+mod timestamp;
 
 pub use accepted::{AcceptedCertificate, CHECK_INTERVAL};
 pub use certificates::Certificates;
@@ -39,3 +40,4 @@ pub use identity::{Identity, NamePattern, Role, RoleNames};
 pub use issue::{Authority, InvalidSubject, Issued, Subject, Validity};
 pub use node::{NodeTls, TlsMode, starts_handshake};
 pub use rustls;
+pub use timestamp::rfc_3339_seconds;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use demo_harness::{ClusterArgs, CredentialArgs};
+use holdfast_client::api::parse_duration;
 
 use crate::job::Job;
 use crate::month::Month;
@@ -62,13 +63,13 @@ pub struct RunArgs {
     #[arg(long, value_name = "LABEL")]
     pub owner: Option<String>,
     /// TTL of the lease, which is renewed three times per TTL
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
     pub ttl: Duration,
     /// Number of customers to create if they do not exist
     #[arg(long, value_name = "N", default_value_t = 8)]
     pub customers: u32,
     /// Simulated processing time per invoice
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     pub work: Duration,
     /// Pause (SIGSTOP) between checking the lock and writing this customer's invoice. Resume with SIGCONT
     #[arg(long, value_name = "K")]

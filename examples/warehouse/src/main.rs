@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser};
 use demo_harness::{ClusterArgs, CredentialArgs, DemoError, Harness, run_demo};
+use holdfast_client::api::parse_duration;
 use holdfast_client::{AcquireError, Client, Guard};
 use tokio::task::block_in_place;
 
@@ -51,10 +52,10 @@ struct SyncArgs {
     #[arg(long, value_name = "N", default_value_t = 5)]
     retries: u32,
     /// The longest pause before a retry
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = parse_duration)]
     retry_at_most: Duration,
     /// Simulated processing time
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     work: Duration,
 }
 

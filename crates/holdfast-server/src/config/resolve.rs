@@ -8,7 +8,6 @@ use holdfast_service::node::{MetricPrefixes, PoisonEntry, Promotion, Timing};
 
 use super::address::{check_host_port, parse_base_url, parse_initial_cluster};
 use super::audit;
-use super::duration::parse_duration;
 use super::issuers;
 use super::tls::{self, upgrade_url};
 use super::{
@@ -195,7 +194,8 @@ fn timing(
 
 fn duration_ms(key: &'static str, text: Option<String>) -> Result<Option<u64>, ConfigError> {
     let Some(text) = given(text) else { return Ok(None) };
-    let duration: Duration = parse_duration(&text).map_err(|error| ConfigError::new(key, error))?;
+    let duration: Duration =
+        holdfast_api::parse_duration(&text).map_err(|error| ConfigError::new(key, error))?;
     Ok(Some(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)))
 }
 

@@ -64,7 +64,7 @@ impl ExpiringClients {
         ends.sort_unstable();
         let first = ends.iter().take(NAMED_MAX);
         let mut named: Vec<_> = first
-            .map(|(end, name)| format!("{name:?} at {}", humantime::format_rfc3339_seconds(*end)))
+            .map(|(end, name)| format!("{name:?} at {}", holdfast_tls::rfc_3339_seconds(*end)))
             .collect();
         if ends.len() > NAMED_MAX {
             named.push(format!("and {} more", ends.len() - NAMED_MAX));

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::mpsc::{self, RecvTimeoutError};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use holdfast_access::TokenBucket;
 use parking_lot::Mutex;
@@ -170,8 +170,7 @@ impl AuditLog {
 
 impl Shared {
     fn line(&self, event: &str, mut fields: Value) -> String {
-        fields["time"] =
-            humantime::format_rfc3339_millis(SystemTime::now().max(UNIX_EPOCH)).to_string().into();
+        fields["time"] = crate::timestamp::rfc_3339_now().into();
         fields["target"] = "audit".into();
         fields["node"] = self.node_id.into();
         fields["event"] = event.into();

@@ -15,13 +15,14 @@ use holdfast_replica::requests::{Consistency, RecentEvents, WatchUpdate};
 use holdfast_replica::start::NodeEventStream;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
-use super::responses::{self, rfc_3339};
+use super::responses;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
 use crate::overview::{Sample, Selection};
 use crate::service::Service;
 use crate::stream_pacing::StreamPacing;
+use crate::timestamp::rfc_3339;
 
 /// How often a stream checks that this node follows the cluster, and sends its position.
 const HEARTBEAT: Duration = Duration::from_secs(15);
@@ -119,12 +120,7 @@ impl Service {
             holds.truncate(limit);
             let next = holds.last().filter(|_| has_more).map(|last| last.fence.0);
             let endings = holds.into_iter().map(past_hold).collect();
-            Ok(PastHolds {
-                name: lock.to_string(),
-                endings,
-                next,
-                searched_since: since_ms.and_then(rfc_3339),
-            })
+            Ok(PastHolds { name: lock.to_string(), endings, next, searched_since: since_ms.map(rfc_3339) })
         })
         .await
     }
@@ -234,6 +230,6 @@ fn past_hold(hold: holdfast_replica::requests::PastHold) -> PastHold {
         done: hold.run.map(|run| run == Run::Done),
         by,
         reason,
-        at: hold.unix_ms.and_then(rfc_3339),
+        at: hold.unix_ms.map(rfc_3339),
     }
 }

@@ -8,12 +8,13 @@ use holdfast_core::{
 };
 use holdfast_replica::requests::Consistency;
 
-use super::responses::{self, rfc_3339};
+use super::responses;
 use crate::context::RequestContext;
 use crate::error::ServiceResult;
 use crate::operation::{Operation, Scope};
 use crate::overview::Selection;
 use crate::service::Service;
+use crate::timestamp::rfc_3339;
 
 /// The order of a list of locks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -176,7 +177,7 @@ impl Service {
             .iter()
             .filter(|lock| self.may(context, RequiredPermission::Lock(Permission::Read, lock.as_str())));
         AttemptOptions {
-            since: view.since_unix_ms.and_then(rfc_3339),
+            since: view.since_unix_ms.map(rfc_3339),
             mode: responses::mode(view.share),
             permits: responses::permits(view.share),
             session: view.session.map(|session| session.to_string()),

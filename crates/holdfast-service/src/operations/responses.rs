@@ -1,7 +1,5 @@
 //! Converts the views of the lock table into the responses of `holdfast_api`.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use holdfast_api::{
     AttemptState, AttemptStatus, DoneRun, Grant, Holder, Lock, LockState, Mode, PlainKey, RedisWaiter,
     Released, SLOTS_GRANTED_MAX, SLOTS_LISTED_MAX, Token, Waiter,
@@ -12,9 +10,6 @@ use holdfast_core::{
 };
 use holdfast_replica::requests::Consistency;
 use serde_json::Value;
-
-/// The last millisecond of the year 9999.
-const WALL_CLOCK_MAX_MS: u64 = 253_402_300_799_999;
 
 pub(super) fn grant(lock: &LockName, token: Token, grant: &holdfast_core::Grant) -> Grant {
     Grant {
@@ -144,20 +139,4 @@ pub(super) fn permits(share: Share) -> Option<u32> {
 
 pub(super) fn metadata(metadata: &Metadata) -> Value {
     serde_json::from_str(metadata.as_json()).expect("serde_json wrote the metadata when it came in")
-}
-
-pub(super) fn rfc_3339(unix_ms: u64) -> Option<String> {
-    let at = UNIX_EPOCH.checked_add(Duration::from_millis(unix_ms.min(WALL_CLOCK_MAX_MS)))?;
-    Some(humantime::format_rfc3339_millis(at).to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn any_time_can_be_formatted_in_utc() {
-        assert_eq!(rfc_3339(1_700_000_000_123).as_deref(), Some("2023-11-14T22:13:20.123Z"));
-        assert!(rfc_3339(u64::MAX).is_some());
-    }
 }

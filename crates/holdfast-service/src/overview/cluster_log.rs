@@ -76,7 +76,7 @@ impl ClusterLog {
         for (file, expires) in
             new.certificates.iter().filter(|(file, at)| old.certificates.get(*file) != Some(at))
         {
-            let (id, until) = (new.cluster.node_id, humantime::format_rfc3339_seconds(*expires));
+            let (id, until) = (new.cluster.node_id, holdfast_tls::rfc_3339_seconds(*expires));
             self.push("certificates", Some(id), format!("node {id} uses a new {file}, valid until {until}"));
         }
         self.keep(new);

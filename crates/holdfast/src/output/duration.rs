@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+pub(crate) use holdfast_api::parse_duration as parse;
 pub(crate) use holdfast_core::{format_duration as text_of, format_ms as text};
-pub(crate) use holdfast_server::parse_duration as parse;
 
 /// The service's limits.
 const TTL_MIN: Duration = Duration::from_millis(100);

@@ -9,9 +9,8 @@ use std::time::{Duration, SystemTime};
 use clap::{Args, Subcommand};
 use holdfast_tls::{
     Authority, CA_CRT, CA_KEY, Certificates, FolderError, InvalidSubject, REVOKED_CRL, Subject, TLS_CRT,
-    Validity,
+    Validity, rfc_3339_seconds,
 };
-use humantime::format_rfc3339_seconds;
 
 use self::renewal::{Decision, Renewal, default_lifetime};
 use crate::output::exit::{Failure, note};
@@ -123,7 +122,7 @@ fn create_ca(args: &SigningArgs) -> Result<(), Failure> {
     output::line(&format!(
         "{}: the CA, valid until {}\n{}: the CA's private key. It grants full access to the cluster, so keep it off the nodes and out of git",
         args.ca().join(CA_CRT).display(),
-        format_rfc3339_seconds(ca.expires()),
+        rfc_3339_seconds(ca.expires()),
         args.ca().join(CA_KEY).display(),
     ))
 }
@@ -151,14 +150,14 @@ fn issue(ca: &Authority, subject: &Subject, directory: &Path, lifetime: Duration
     if ca.expires() < validity.until {
         note(&format!(
             "the CA expires at {}, earlier than this certificate. Replace the CA before then",
-            format_rfc3339_seconds(ca.expires())
+            rfc_3339_seconds(ca.expires())
         ));
     }
     let hosts = match subject.hosts() {
         [] => String::new(),
         hosts => format!(", for {}", hosts.join(", ")),
     };
-    let (role, name, until) = (subject.role(), subject.name(), format_rfc3339_seconds(validity.until));
+    let (role, name, until) = (subject.role(), subject.name(), rfc_3339_seconds(validity.until));
     output::line(&format!("{}: {role} {name}, valid until {until}{hosts}", directory.display()))
 }
 
@@ -197,7 +196,7 @@ fn renew_directory(
     let old = ca.inspect(directory).map_err(failed)?;
     let remaining = old.expires.duration_since(SystemTime::now()).unwrap_or_default();
     let state = if remaining.is_zero() { "expired at" } else { "valid until" };
-    let expiry = format!("{state} {}", format_rfc3339_seconds(old.expires));
+    let expiry = format!("{state} {}", rfc_3339_seconds(old.expires));
     match renewal.decide(old.subject.role(), old.lifetime(), remaining, args.valid_for) {
         Decision::RenewFor(lifetime) => issue(ca, &old.subject, directory, lifetime.min(LIFETIME_MAX)),
         Decision::NotDue => {

@@ -60,7 +60,7 @@ fn text(file: &Path, contents: &BackupContents) -> String {
         ("cluster", header.cluster.to_string()),
         ("cluster version", contents.cluster_version.to_string()),
         ("taken by", format!("node {}, Holdfast {}", header.node, header.version)),
-        ("taken at", humantime::format_rfc3339_seconds(taken_at).to_string()),
+        ("taken at", holdfast_tls::rfc_3339_seconds(taken_at)),
         ("applied", header.applied_index.to_string()),
         ("last fence", header.last_fence.to_string()),
         ("locks held", contents.locks_held.to_string()),

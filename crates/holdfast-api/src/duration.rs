@@ -1,6 +1,4 @@
 //! Durations as people write them, in every option of the program: `500ms`, `1.5s`, `1h30m`.
-//!
-//! `humantime` is not used: it reads `5M` as months and `1 5s` as fifteen seconds, and rejects large numbers of milliseconds.
 
 use std::time::Duration;
 
