@@ -29,16 +29,16 @@ jobs:
           - name: deployments
             stages: openapi helm manifests services archives static
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The tests of upgrades need the released commits.
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       # A saved cache cannot be updated, so each run saves its own and restores the latest.
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v6
         with:
           path: |
             target/dependencies
@@ -50,7 +50,7 @@ jobs:
       - if: always()
         run: sudo chown --recursive "$USER" target
       - if: always()
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v6
         with:
           path: |
             target/dependencies
@@ -58,7 +58,7 @@ jobs:
             target/cargo-registry
           key: ${{ matrix.name }}-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-${{ matrix.name }}
           path: target/stages/*.log
@@ -73,17 +73,17 @@ jobs:
       DEPENDENCY_CACHE: target/dependencies
       STAGES: bases image package compose kubernetes
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The tests of upgrades need the released commits.
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
       - run: rustup default 1.100
       - run: sudo apt-get update && sudo apt-get install --yes debian-archive-keyring mmdebstrap
-      - uses: actions/cache/restore@v4
+      - uses: actions/cache/restore@v6
         with:
           path: |
             target/dependencies
@@ -96,7 +96,7 @@ jobs:
       - if: always()
         run: sudo chown --recursive "$USER" target ~/.cargo && scripts/ci/dependency-cache save
       - if: always()
-        uses: actions/cache/save@v4
+        uses: actions/cache/save@v6
         with:
           path: |
             target/dependencies
@@ -104,7 +104,7 @@ jobs:
             ~/.cargo/registry
           key: docker-${{ github.run_id }}-${{ github.run_attempt }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-docker
           path: target/stages/*.log

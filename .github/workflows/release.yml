@@ -24,17 +24,17 @@ jobs:
     env:
       IMAGE: ghcr.io/${{ github.repository }}
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-java@v5
+      - uses: actions/setup-java@v6
         with:
           distribution: temurin
           java-version: "25"
-      - uses: actions/setup-python@v6
+      - uses: actions/setup-python@v7
         with:
           python-version-file: .python-version
-      - uses: actions/setup-node@v5
+      - uses: actions/setup-node@v7
         with:
           node-version: "26"
           package-manager-cache: false
@@ -42,7 +42,7 @@ jobs:
       - run: sudo env "PATH=$PATH" "HOME=$HOME" scripts/install-deps --cross
       - run: scripts/check-platforms --profile dist arm
       - run: scripts/release "$GITHUB_REF_NAME" programs clients chart sums images
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}

@@ -16,12 +16,12 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 330
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           # The tests of upgrades need the released commits.
           fetch-depth: 0
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: scripts/ci/in-debian .ci/run --release --no-compose
@@ -29,7 +29,7 @@ jobs:
           # A release keeps the fixed seed. Every other run gets new cases for the property tests.
           PROPTEST_RNG_SEED: ${{ github.ref_type == 'tag' && '1' || github.run_id }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: logs-release-check
           path: target/stages/*.log
@@ -46,10 +46,10 @@ jobs:
       matrix:
         profile: [mixed, storage, network, operator, recovery, keys, upstream, partitions]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: scripts/ci/in-debian env SIMULATE_BUILD=campaign scripts/simulate --profile ${{ matrix.profile }} --minutes 20
