@@ -290,3 +290,23 @@ def test_an_event_loop_in_an_awaited_thread_reenters_unless_threads_inherit_a_co
         asyncio.run(main())
     """
     assert python(code, env={"PYTHON_THREAD_INHERIT_CONTEXT": inherit}).line() == reenters
+
+
+def test_a_thread_reenters_without_reading_the_frames_of_a_task(python):
+    """Without the GIL, reading them can crash the interpreter."""
+    code = """
+        import asyncio
+
+        def enter():
+            events = []
+            sys.addaudithook(lambda event, arguments: event == "object.__getattr__" and events.append(arguments[1]))
+            with locks.lock(name, reentrant=True):
+                print("cr_frame" in events)
+
+        async def main():
+            async with locks.aio.lock(name), asyncio.TaskGroup() as group:
+                group.create_task(asyncio.to_thread(enter))
+
+        asyncio.run(main())
+    """
+    assert python(code).line() == "False"

@@ -10,7 +10,7 @@ import weakref
 from collections.abc import Iterator
 from contextvars import Context, ContextVar
 from dataclasses import dataclass
-from types import CellType, FrameType
+from types import CellType, FrameType, FunctionType
 from typing import Any
 
 from .waiting import current_task
@@ -18,6 +18,7 @@ from .waiting import current_task
 _GENERATOR = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 _FORWARDERS = {"__enter__", "__exit__", "__aenter__", "__aexit__", "acquire", "release"}
 _THREAD_CALLERS = {"asyncio.threads", "anyio.to_thread", "asgiref.sync"}
+_GROUP_EXITS = {"TaskGroup.__aexit__", "TaskGroup._aexit"}
 
 
 @dataclass(eq=False)
@@ -79,10 +80,13 @@ class Place:
         if is_same_thread:
             return any(it is inner.task for it in _awaited_tasks(task))
         _let_suspend(task)
-        frames = [frame for it in _awaited_tasks(task) for frame in _await_chain(it)]
-        awaits_thread = any(_module(frame) in _THREAD_CALLERS for frame in frames)
+        coroutines = [coroutine for it in _awaited_tasks(task) for coroutine in _await_chain(it)]
+        values = _values(*coroutines)
+        functions = {it.__code__: it for it in values if type(it) is FunctionType}
+        running = [functions[it.cr_code] for it in coroutines if it.cr_code in functions]
+        awaits_thread = any(it.__globals__.get("__name__") in _THREAD_CALLERS for it in running)
         # A pool's thread may have inherited the context from an earlier job, and now serve another request.
-        return awaits_thread and (not sys.flags.thread_inherit_context or _holds_current_context(frames))
+        return awaits_thread and (not sys.flags.thread_inherit_context or _has_current_context(values))
 
 
 def caller_frames() -> Iterator[FrameType]:
@@ -126,26 +130,31 @@ def _awaited_tasks(future: Any) -> Iterator[asyncio.Task[Any]]:
         pending += [getattr(future, "_fut_waiter", None), *getattr(future, "_children", ())]
         if isinstance(future, asyncio.Task):
             yield future
-            for frame in _await_chain(future):
-                if frame.f_code.co_name in ("__aexit__", "_aexit"):
-                    group = frame.f_locals.get("self")
-                    pending += list(getattr(group, "_tasks", ())) if type(group).__name__ == "TaskGroup" else ()
+            for coroutine in _await_chain(future):
+                if coroutine.cr_code.co_qualname in _GROUP_EXITS:
+                    group = next((it for it in _values(coroutine) if type(it).__name__ == "TaskGroup"), None)
+                    pending += list(getattr(group, "_tasks", ()))
 
 
-def _await_chain(task: asyncio.Task[Any]) -> Iterator[FrameType]:
+def _await_chain(task: asyncio.Task[Any]) -> Iterator[Any]:
     coroutine: Any = task.get_coro()
-    while frame := getattr(coroutine, "cr_frame", None):
-        yield frame
+    while getattr(coroutine, "cr_code", None):
+        yield coroutine
         coroutine = coroutine.cr_await
 
 
-def _holds_current_context(frames: list[FrameType]) -> bool:
-    """Whether one of these coroutines has the very context in which the caller runs, as `asyncio.to_thread` does.
+def _values(*coroutines: object) -> list[object]:
+    """The functions that these coroutines run, and the values of their variables.
 
-    Without the GIL, `f_locals` can crash if another thread resumes the coroutine.
+    Without the GIL, `cr_frame` and `f_locals` can crash if another thread resumes the coroutine. `get_referents` is
+    safe, because it pauses the other threads.
     """
-    values = gc.get_referents(*(frame.f_generator for frame in frames))
-    values += gc.get_referents(*(it for it in values if type(it) is CellType))
+    values = gc.get_referents(*coroutines)
+    return values + gc.get_referents(*(it for it in values if type(it) is CellType))
+
+
+def _has_current_context(values: list[object]) -> bool:
+    """Whether one of the values is the context in which the caller runs, and not just a copy of it."""
     with _mark.set(mark := object()):
         return any(type(it) is Context and it.get(_mark) is mark for it in values)
 
