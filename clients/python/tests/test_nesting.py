@@ -132,6 +132,15 @@ async def test_a_thread_that_the_block_awaits_is_enclosed(locks, name, run):
         assert await run(enter, locks.lock(name, reentrant=True)) == held.fence
 
 
+@in_loop
+async def test_a_new_thread_of_a_task_that_the_block_awaits_is_enclosed(locks, name):
+    async def inner():
+        return await asyncio.to_thread(enter, locks.lock(name, reentrant=True))
+
+    async with locks.aio.lock(name) as held:
+        assert await asyncio.gather(inner()) == [held.fence]
+
+
 @pytest.mark.parametrize("reentrant", [False, True])
 @in_loop
 async def test_background_work_that_a_block_starts_waits_for_its_end(locks, name, reentrant):

@@ -80,7 +80,10 @@ class Place:
         if is_same_thread:
             return any(it is inner.task for it in _awaited_tasks(task))
         _let_suspend(task)
-        coroutines = [coroutine for it in _awaited_tasks(task) for coroutine in _await_chain(it)]
+        coroutines: list[Any] = []
+        for awaited in _awaited_tasks(task):
+            _let_suspend(awaited)
+            coroutines += _await_chain(awaited)
         values = _values(*coroutines)
         functions = {it.__code__: it for it in values if type(it) is FunctionType}
         running = [functions[it.cr_code] for it in coroutines if it.cr_code in functions]
