@@ -134,6 +134,11 @@ DRIVEN = [
     driven(node, "node-redlock"),
     driven(node, "redis-semaphore/mutex", "mutex:{}", renewal="automatic"),
     driven(node, "redis-semaphore/semaphore", "semaphore:{}", renewal="automatic"),
+    # These connect in the same way as the two above, so one route is enough.
+    driven(node, "redis-semaphore/multi-semaphore", "semaphore:{}", routes=("node",), renewal="automatic"),
+    driven(node, "redis-semaphore/redlock-mutex", "mutex:{}", routes=("node",), renewal="automatic"),
+    driven(node, "redis-semaphore/redlock-semaphore", "semaphore:{}", routes=("node",), renewal="automatic"),
+    driven(node, "redis-semaphore/redlock-multi-semaphore", "semaphore:{}", routes=("node",), renewal="automatic"),
     driven(php, "symfony/phpredis", routes=ONE_ADDRESS),
     driven(php, "symfony/predis"),
     driven(php, "laravel/phpredis", routes=ONE_ADDRESS, renewal="none"),

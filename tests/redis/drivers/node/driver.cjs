@@ -70,7 +70,7 @@ function nodeRedlock() {
 
 function redisSemaphore(kind, ...permits) {
   const Kind = require("redis-semaphore")[kind];
-  const client = connectIoredis();
+  const client = kind.startsWith("Redlock") ? [connectIoredis()] : connectIoredis();
   const options = { lockTimeout: ttlMs, refreshInterval: ttlMs / 3, acquireTimeout: 90_000, onLockLost: report };
   let held;
   function acquire(acquireAttemptsLimit) {
@@ -89,6 +89,11 @@ const VARIANTS = {
   "node-redlock": nodeRedlock,
   "redis-semaphore/mutex": () => redisSemaphore("Mutex"),
   "redis-semaphore/semaphore": () => redisSemaphore("Semaphore", 1),
+  // Two holders would need four of the three permits, so this semaphore is exclusive.
+  "redis-semaphore/multi-semaphore": () => redisSemaphore("MultiSemaphore", 3, 2),
+  "redis-semaphore/redlock-mutex": () => redisSemaphore("RedlockMutex"),
+  "redis-semaphore/redlock-semaphore": () => redisSemaphore("RedlockSemaphore", 1),
+  "redis-semaphore/redlock-multi-semaphore": () => redisSemaphore("RedlockMultiSemaphore", 3, 2),
   "redis-semaphore/two-permits": () => redisSemaphore("Semaphore", 2),
 };
 
