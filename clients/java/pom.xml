@@ -24,6 +24,7 @@
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <spring-boot.version>4.2.1</spring-boot.version>
     <spring.version>7.1.1</spring.version>
+    <!-- The starter also supports Spring Boot 3, and is tested with its latest release. -->
     <spring-boot-3.version>3.5.16</spring-boot-3.version>
     <shedlock.version>7.12.0</shedlock.version>
     <nullaway.level>ERROR</nullaway.level>

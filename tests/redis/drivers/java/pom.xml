@@ -33,6 +33,7 @@
       <artifactId>spring-integration-redis</artifactId>
       <version>7.2.1</version>
     </dependency>
+    <!-- The core has the same version as the Spring provider below, which is built against it. -->
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-core</artifactId>
