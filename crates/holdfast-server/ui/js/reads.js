@@ -3,7 +3,18 @@
 import { get } from './api.js';
 import { fragment } from './links.js';
 import { render } from './render.js';
-import { hasNoLeader, isNarrowed, now, RANGES_MS, READ_GAP_MS, ROWS, ROWS_MAX, state, trimmed } from './state.js';
+import {
+  hasNoLeader,
+  isNarrowed,
+  LIST_MAX,
+  now,
+  RANGES_MS,
+  READ_GAP_MS,
+  ROWS,
+  ROWS_MAX,
+  state,
+  trimmed,
+} from './state.js';
 
 const consistency = () => (hasNoLeader() ? 'stale' : null);
 export const scopeQuery = () =>
@@ -27,14 +38,24 @@ function readOverview(signal) {
 const isInUse = (summary) =>
   summary && (summary.holders + summary.waiting > 0 || summary.delay_ms > 0 || summary.blocked_by_key);
 
+/** How many locks an owner holds or waits for, at least. It can have several holds and waits on one lock. */
+async function countLocksOf(owner, signal) {
+  const query = { owner, consistency: consistency() };
+  // The lists can be cut short. The overview is complete, but counts only the locks that are held.
+  const [{ holds, waits }, { totals }] = await Promise.all([
+    get('/v1/holds', { ...query, limit: LIST_MAX }, signal),
+    get('/v1/overview', { ...query, limit: 1 }, signal),
+  ]);
+  return Math.max(new Set([...holds, ...waits].map(({ name }) => name)).size, totals.locks);
+}
+
 /** The URL of the lock in use with exactly this name, or of the owner with this name if nothing else matches. */
 export async function findExact(text, signal) {
   const { search, totals } = await readMatches(text, { limit: 1 }, signal);
   const query = { limit: 1, consistency: consistency() };
   const { locks } = await stamped(get('/v1/overview', { ...query, name: search }, signal));
   if (isInUse(locks?.[0])) return fragment('lock', search);
-  const owned = await get('/v1/holds', { ...query, owner: search }, signal);
-  return totals.locks > 0 && owned.holds_total + owned.waits_total >= totals.locks && fragment('owner', search);
+  return totals.locks > 0 && (await countLocksOf(search, signal)) >= totals.locks && fragment('owner', search);
 }
 
 /** The node does not say whether a session that it cannot find has ever existed, but the console may have shown it. */

@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use super::browser::{Browser, ENTER};
-use super::{LONG_MS, attempt, hold, hold_many, post};
+use super::{LONG_MS, attempt, hold, hold_many, post, queue};
 use crate::storage::backups::{back_up, json_output, restore_node};
 
 /// Types into the search field of a page.
@@ -65,6 +65,38 @@ async fn a_search_opens_an_exact_name_and_otherwise_shows_its_matches() {
     page.activate("[data-action=showAll]").await;
     page.shows("#list", &["jobs/nightly-report", "my report"]).await;
     page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn a_search_opens_an_owner_only_if_it_has_all_the_matching_locks() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    for n in 1..=3 {
+        hold(&client, &attempt("pool", &format!("billing:{n}")).permits(1, 3)).await;
+    }
+    for owner in ["mailer:1", "mailer:2", "waiter:1"] {
+        queue(&client, attempt("pool", owner).permits(1, 3)).await;
+    }
+    for lock in ["billing/run", "billing/export", "mailer/run"] {
+        hold(&client, &attempt(lock, "other")).await;
+    }
+    // This owner has more holds than one response can list.
+    hold_many(&client, "bulk", 1_050).await;
+    let page = Browser::open(client.url()).await;
+    page.shows("header", &["live"]).await;
+
+    // The list appears first in any case, so this asks for the decision that follows it.
+    for (text, opened) in [
+        ("billing", json!(false)),
+        ("mailer", json!(false)),
+        ("billing:1", json!("#owner=billing%3A1")),
+        ("waiter", json!("#owner=waiter")),
+        ("anonymous", json!("#owner=anonymous")),
+    ] {
+        let find = format!("reads => reads.findExact('{text}', new AbortController().signal)");
+        assert_eq!(page.value(&format!("import('/ui/js/reads.js').then({find})")).await, opened, "{text}");
+    }
 }
 
 #[tokio::test]
