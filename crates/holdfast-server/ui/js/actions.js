@@ -7,7 +7,7 @@ import { ENDINGS } from './endings.js';
 import { address, readAddress } from './links.js';
 import { findExact, readSoon } from './reads.js';
 import { announce, render } from './render.js';
-import { FIRST_PAGE, LIST_MAX, state, TIMEOUT_MS } from './state.js';
+import { FIRST_PAGE, LIST_MAX, noEvents, state, TIMEOUT_MS } from './state.js';
 import { holdsAndWaits } from './text.js';
 import { endingCall, endingCommand, renderEnding } from './views/end_form.js';
 import { allEvents } from './views/events.js';
@@ -83,7 +83,7 @@ export function followLink() {
   const chosen = readAddress();
   const changes = (...names) => names.some((name) => chosen[name] !== state[name]);
   const isOtherSearch = changes('find', 'prefix');
-  if (isOtherSearch) Object.assign(state, { seq: null, events: [], paused: null });
+  if (isOtherSearch) Object.assign(state, noEvents());
   if (isOtherSearch || changes('filter', 'holder', 'page')) state.overview = null;
   if (changes('page')) Object.assign(state, { sessions: null, redis: null });
   if (changes('page', 'after') || chosen.selected) window.scrollTo(0, 0);
@@ -169,7 +169,7 @@ export const ACTIONS = {
     byId('key').focus();
   },
   scope(scope) {
-    Object.assign(state, { scope, seq: null, events: [], paused: null });
+    Object.assign(state, { scope }, noEvents());
     reconnect();
   },
   async copy(what) {

@@ -15,6 +15,7 @@ import {
   matches,
   mayRead,
   noData,
+  noEvents,
   now,
   READ_GAP_MS,
   state,
@@ -73,6 +74,8 @@ function noteStatus(status) {
   if (!isFirst) {
     noteCluster(status.cluster);
     state.isClusterCurrent = true;
+    // A stream begins with its past events, but does not mark their end.
+    state.isLoadingEvents = false;
   }
   noteNodes(status.cluster, status.page_urls);
 }
@@ -166,7 +169,7 @@ export function moveScope(name) {
   const candidates = read.includes('*') ? ['*'] : [...read.filter((pattern) => pattern === state.scope), ...read];
   const scope = candidates.find((pattern) => name && matches(pattern, name)) ?? candidates[0] ?? state.scope;
   const hasMoved = scope !== state.scope;
-  if (hasMoved) Object.assign(state, { scope, seq: null, events: [] });
+  if (hasMoved) Object.assign(state, { scope }, noEvents());
   return hasMoved;
 }
 

@@ -56,6 +56,19 @@ export const now = () => performance.now();
 /** The browser's wall clock at a time of `now`. */
 export const unixMsOf = (at) => Date.now() - (now() - at);
 
+/** The lock events of one pattern and one search. They are dropped when either changes. */
+export const noEvents = () => ({
+  /** The last lock event that has arrived. */
+  seq: null,
+  events: [],
+  /** Whether past events may still be on their way. */
+  isLoadingEvents: true,
+  /** If older events were left out: how many past events were read, and the time of the first that arrived. */
+  lookBack: null,
+  /** The events that stay on the screen while the list is paused. */
+  paused: null,
+});
+
 /** What was read from the API. It is dropped when the caller changes. */
 export const noData = () => ({
   permissions: null,
@@ -74,14 +87,8 @@ export const noData = () => ({
   redis: null,
   /** The last error response from a node, as `{node, message}`, until a read succeeds. */
   readError: null,
-  /** The last lock event that has arrived. */
-  seq: null,
-  events: [],
-  /** If older events were left out: how many past events were read, and the time of the first that arrived. */
-  lookBack: null,
+  ...noEvents(),
   clusterEvents: [],
-  /** The events that stay on the screen while the list is paused. */
-  paused: null,
   /** The result of the last action, as `{tone, text}`. */
   outcome: null,
 });

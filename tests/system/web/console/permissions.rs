@@ -85,6 +85,55 @@ async fn the_console_shows_locks_and_buttons_according_to_the_callers_permission
     page.assert_no_errors().await;
 }
 
+/// Signs in with a key that reads three patterns, and opens the events of the first. The last has no events.
+async fn events_of_several_patterns() -> (Secured, Browser) {
+    let secured =
+        Secured::with_text(&section("piet", "hold = ['a/*', 'b/*']\nread = ['a/*', 'b/*', 'c/*']")).await;
+    let locks = json!({"locks": [{"name": "a/1"}, {"name": "b/1"}], "ttl_ms": LONG_MS});
+    secured.key("piet").post("/v1/acquire", locks).await.ok();
+    let page = Browser::open(&format!("{}/ui#page=events", secured.olga.url)).await;
+    sign_in(&page, "piet").await;
+    page.shows("#events", &["acquired a/1"]).await;
+    (secured, page)
+}
+
+#[tokio::test]
+async fn the_events_page_does_not_say_that_there_are_no_events_while_it_loads_them() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let (_secured, page) = events_of_several_patterns().await;
+    let record_texts = "(events => {
+        window.texts = [];
+        const record = () => texts.push(events.textContent);
+        new MutationObserver(record).observe(events, {subtree: true, childList: true, characterData: true});
+    })(document.querySelector('#events'))";
+    page.value(record_texts).await;
+
+    page.activate("#scopes [value='b/*']").await;
+    page.shows("#events", &["acquired b/1"]).await;
+    page.go("page=events&find=b/1").await;
+    page.shows("#events", &["acquired b/1"]).await;
+    let texts = page.value("texts").await.to_string();
+    assert!(texts.contains("Loading") && !texts.contains("No lock events"), "{texts}");
+
+    page.go("page=events").await;
+    page.activate("#scopes [value='c/*']").await;
+    page.shows("#events", &["No lock events yet."]).await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn paused_events_are_not_shown_under_another_pattern() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let (_secured, page) = events_of_several_patterns().await;
+    page.activate("[data-action=pause]").await;
+    page.shows_lock("b/1", &["caller piet"]).await;
+    page.go("page=events").await;
+    page.shows("#scopes [aria-pressed=true]", &["b/*"]).await;
+    assert!(!page.text("#events").await.contains("a/1"));
+    page.shows("#events", &["acquired b/1"]).await;
+    page.assert_no_errors().await;
+}
+
 #[tokio::test]
 async fn a_new_cluster_offers_both_ways_to_sign_in_and_keeps_its_header_on_one_line() {
     let Some(_) = test_support::require_program("chromedriver") else { return };

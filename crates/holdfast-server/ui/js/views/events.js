@@ -23,7 +23,7 @@ export const allEvents = () => [...state.events, ...state.clusterEvents];
 
 /** Says which lock events the list leaves out. `events` are those that it shows. */
 function gapLines(events) {
-  const { failure, isStreaming, lookBack } = state;
+  const { failure, isLoadingEvents, isStreaming, lookBack } = state;
   const why = hasNoLeader() ? 'the node has no leader' : 'the console is not connected';
   const outage = failure && !isLive() && h('p.warn', `Events cannot be read while ${why}, so some may be missing.`);
   if (!isStreaming && state.seq === null) return outage || quiet('Loading…');
@@ -33,11 +33,10 @@ function gapLines(events) {
     lookBack &&
     t`The console looked only at the cluster's last ${number(lookBack.events)} events${since}, and at those that followed.`;
   const older = t`${h('code', 'holdfast watch --since 0')} lists all that the cluster still has.`;
+  const none = isNarrowed() || lookBack ? 'No lock events were found.' : 'No lock events yet.';
   return [
     outage,
-    !outage &&
-      !events.some((event) => event.name) &&
-      quiet(isNarrowed() || lookBack ? 'No lock events were found.' : 'No lock events yet.'),
+    !outage && !events.some((event) => event.name) && quiet(isLoadingEvents ? 'Loading…' : none),
     events.length >= EVENTS_MAX
       ? quiet(t`Only the newest ${EVENTS_MAX} are shown. ${older}`)
       : lookBack && quiet(extent, ' ', older),
