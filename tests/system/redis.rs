@@ -9,6 +9,7 @@ mod failures;
 mod fences;
 mod isolation;
 mod keys_and_native_locks;
+pub(crate) mod largest_transaction;
 mod limits;
 mod native_wakeups;
 mod oracle;

@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use tokio::sync::{RwLock, watch};
 use tokio::task::JoinHandle;
 
-use crate::redis::ask_until_served;
 use crate::redis::real_redis::RealRedis;
+use crate::redis::{ask_until_served, largest_transaction};
 use crate::security::tls::{Certs, https, shows};
 
 const LATEST_RELEASE: &str = "holdfast-3ce2bd7";
@@ -196,6 +196,26 @@ async fn a_rolling_upgrade_from_version_9_of_release_0_14_and_back_fails_no_call
 #[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
 async fn a_rolling_upgrade_from_the_latest_release_and_back_fails_no_call_under_load() {
     rolling_upgrade_and_back(LATEST_RELEASE).await;
+}
+
+/// Only the node that receives a command checks its size, and 0.15.0 has lower limits.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs scripts/build-released; `scripts/test upgrade` runs both"]
+async fn nodes_of_release_0_15_commit_and_catch_up_with_the_largest_transaction() {
+    let (released, cluster) = (released_program("holdfast-3ce2bd7"), Setup::nodes(3).with_redis().make());
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    cluster.ready().await;
+    let followers = cluster.others(cluster.leader().await);
+    let (upgraded, stopped) = (cluster.node(followers[0]), cluster.node(followers[1]));
+    restart(upgraded, &holdfast()).await;
+    stopped.kill();
+    largest_transaction::commit_among_full_batches(upgraded).await;
+    stopped.start_with(&released);
+    largest_transaction::is_replicated(&cluster).await;
+    // The old release also reads the entry from its own log.
+    cluster.kill_all();
+    cluster.nodes().iter().for_each(|node| node.start_with(&released));
+    largest_transaction::is_replicated(&cluster).await;
 }
 
 /// Both binaries support the same cluster version, so the downgrade needs no cap.

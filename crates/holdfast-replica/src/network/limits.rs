@@ -84,7 +84,7 @@ pub const THROTTLE_PAUSE: Duration = Duration::from_secs(60);
 pub const DISCONNECTS_MAX: usize = 64;
 
 /// The maximum size of a request or response body, in bytes.
-pub fn body_len_max(lane: PeerLane) -> usize {
+pub const fn body_len_max(lane: PeerLane) -> usize {
     match lane {
         PeerLane::Consensus | PeerLane::Forward => 4 * 1024 * 1024,
         PeerLane::Bulk => 2 * 1024 * 1024,

@@ -18,16 +18,24 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_core::keys::TRANSACTION_BYTES_MAX;
 use openraft_rt::Instant as _;
 
 use self::in_flight::BatchSlots;
 pub(crate) use self::in_flight::Slot;
 pub(crate) use self::slow_disk::SlowDisk;
+use crate::network::limits::body_len_max;
 use crate::propose::queue::{Mode, Pending};
-use crate::runtime::env::Runtime;
+use crate::runtime::env::{PeerLane, Runtime};
 
 pub(super) const BATCH_LEN_MAX: usize = 512;
 const BATCH_BYTES_MAX: usize = 256 * 1024;
+// A batch closes only after the command that fills it, and is forwarded or replicated in one message. The factor leaves
+// room for the headers.
+const _: () = {
+    let largest = 2 * BATCH_BYTES_MAX + TRANSACTION_BYTES_MAX;
+    assert!(largest < body_len_max(PeerLane::Forward) && largest < body_len_max(PeerLane::Consensus));
+};
 /// On a contended lock, this delay lets the previous holder's next acquire share an entry with the current holder's
 /// release.
 const LINGER: Duration = Duration::from_millis(1);
