@@ -22,6 +22,9 @@ final class RedissonLocks {
   static Map<String, Step> open(Client client) {
     var redisson = connect(client);
     var name = client.name;
+    if (client.variant.startsWith("redisson/crowd/")) {
+      return RedissonCrowds.open(redisson, client);
+    }
     return switch (client.variant) {
       case "redisson/lock" -> lock(redisson.getLock(name));
       case "redisson/fair" -> lock(redisson.getFairLock(name));
@@ -52,7 +55,11 @@ final class RedissonLocks {
           .setSlaveConnectionMinimumIdleSize(2)
           .setTimeout(client.timeoutMs());
     } else {
-      config.useSingleServer().setAddress(urls[0]).setConnectionMinimumIdleSize(2).setTimeout(client.timeoutMs());
+      config.useSingleServer()
+          .setAddress(urls[0])
+          .setConnectionMinimumIdleSize(2)
+          .setSubscriptionsPerConnection(100) // Each waiter of a fair lock has its own channel.
+          .setTimeout(client.timeoutMs());
     }
     var redisson = Redisson.create(config);
     client.onClose(redisson::shutdown);
