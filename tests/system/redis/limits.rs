@@ -52,6 +52,27 @@ async fn a_client_that_does_not_finish_a_large_script_call_is_disconnected() {
 }
 
 #[tokio::test]
+async fn a_large_script_call_is_rejected_with_the_cause_while_others_use_all_the_memory() {
+    let cluster = start(1).await;
+    let mut redis = cluster.node(1).redis().await;
+    let value = "v".repeat(65_000);
+    let call = [vec!["EVAL", "return 1", "0"], vec![value.as_str(); 16]].concat();
+    let unfinished = format!("*17\r\n$4\r\nEVAL\r\n{}", format!("$65000\r\n{value}\r\n").repeat(15));
+    eventually(PATIENCE, "a call is rejected for lack of memory", async || {
+        let mut stalled = Vec::new();
+        for _ in 0..80 {
+            let mut other = cluster.node(1).redis().await;
+            other.write(unfinished.as_bytes()).await;
+            stalled.push(other);
+        }
+        redis.call(&call).await.to_string().contains("no memory left for large script calls").then_some(())
+    })
+    .await;
+    eventually(PATIENCE, "the memory is free again", async || (redis.call(&call).await == "1").then_some(()))
+        .await;
+}
+
+#[tokio::test]
 async fn a_large_script_call_does_not_keep_its_memory_while_the_next_command_blocks() {
     let cluster = start(1).await;
     let mut blocked = Vec::new();

@@ -188,17 +188,17 @@ impl<'a, S: ClientStream> RespConnection<'a, S> {
             self.ended = Ended::Malformed;
             self.close_with(&error.reply());
         } else {
+            let detail = if is_full { " (the node has no memory left for large script calls)" } else { "" };
             if self.state.redis.is_known(&self.state.caller) {
                 self.state.port.upstream.note_unsupported(&format!("an oversized command ({error})"));
                 // Other commands are not logged, because they would suppress the next warning about a renewal.
                 if is_full || *error == ParseError::ScriptTooLarge {
-                    let detail = if is_full { " (no memory is left for large script calls)" } else { "" };
                     self.state
                         .redis
                         .warn_of_limit(self.state.caller.owner(), format_args!("{error}{detail}"));
                 }
             }
-            self.refuse(&error.reply());
+            self.refuse(&Reply::error(format!("ERR {error}{detail}")));
         }
     }
 
