@@ -80,3 +80,15 @@ def test_a_newer_python_replaces_an_old_environment_once(project: Path) -> None:
         done = run_demo(project, "redis", "--binary", sys.executable)
         assert done.stdout == f"{sys.version_info[:2]}\n", done.stderr
         assert (venv / "marker").exists() == is_kept
+
+
+def test_an_environment_whose_creation_was_interrupted_is_replaced(project: Path) -> None:
+    python = project / "bin/python3.15"
+    python.symlink_to(Path(sys.executable).resolve())
+    venv = project / "target/demo-python"
+    subprocess.run([python, "-m", "venv", "--without-pip", venv], check=True)
+    partial_pip = next(venv.glob("lib/*/site-packages")) / "pip"
+    partial_pip.mkdir()
+    (partial_pip / "__init__.py").touch()
+    done = run_demo(project, "redis", "--binary", sys.executable)
+    assert done.stdout == f"{sys.version_info[:2]}\n", done.stderr
