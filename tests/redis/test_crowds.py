@@ -27,8 +27,8 @@ def client(machines, keep):
 def outlast_the_ttl(node, key):
     """Waits for four renewals. The watchdog renews three times per TTL."""
     for _ in range(4):
-        assert node.ask("EXPIRE", key, TTL_S - 3)
-        eventually("a renewal", lambda: node.ask("TTL", key) not in range(TTL_S - 2))
+        expiry = node.ask("PEXPIRETIME", key)
+        eventually("a renewal", lambda expiry=expiry: node.ask("PEXPIRETIME", key) > expiry + 1_000)
 
 
 def subscriptions(node):
