@@ -1,5 +1,6 @@
 """Settings, management commands and system checks in Django."""
 
+import asyncio
 import socket
 import warnings
 
@@ -9,7 +10,7 @@ from django.conf import settings
 from django.core.management import BaseCommand, CommandError, call_command
 from django.db import connection, transaction
 from django.http import HttpResponse
-from django.test import Client, TestCase, override_settings
+from django.test import AsyncClient, Client, TestCase, override_settings
 from django.urls import path
 
 import holdfast
@@ -51,7 +52,21 @@ def late_release(request):
         return HttpResponse()
 
 
-urlpatterns = [path("early", early_release), path("late", late_release)]
+def locking_middleware(get_response):
+    def middleware(request):
+        with locks.lock(request.GET["name"]) as request.held:
+            return get_response(request)
+
+    return middleware
+
+
+@transaction.non_atomic_requests
+async def reentering_view(request):
+    async with locks.aio.lock(request.GET["name"], reentrant=True) as held:
+        return HttpResponse(str(held.fence == request.held.fence))
+
+
+urlpatterns = [path("early", early_release), path("late", late_release), path("reenter", reentering_view)]
 
 
 class Command(LockedCommandMixin, BaseCommand):
@@ -151,6 +166,16 @@ def test_a_release_after_the_commit_does_not_warn_even_in_a_test_case(name):
     finally:
         Case.tearDownClass()
         Case.doClassCleanups()
+
+
+@pytest.mark.parametrize("interface", ["wsgi", "asgi"])
+def test_an_async_view_reenters_the_lock_of_a_sync_middleware(name, interface):
+    with override_settings(MIDDLEWARE=[f"{__name__}.locking_middleware"]):
+        if interface == "wsgi":
+            response = Client().get("/reenter", {"name": name})
+        else:
+            response = asyncio.run(AsyncClient().get("/reenter", {"name": name}))
+    assert response.text == "True"
 
 
 def test_the_check_warns_of_atomic_requests():
