@@ -5,6 +5,7 @@ from collections.abc import Callable
 from weakref import WeakValueDictionary
 
 from .._io.clock import now
+from .._io.engine import Engine
 from .._io.log import log
 from .._io.runtime import Runtime
 from .._io.settings import Settings
@@ -32,10 +33,19 @@ class MemoryRuntime(Runtime):
         return _unpickle, (self._key, self.settings.owner)
 
 
+class _ForeignRuntime(MemoryRuntime):
+    """A copy of another process's fake. It warns at its first use, because many children never take a lock."""
+
+    def _start_engine(self) -> Engine:
+        log.warning(
+            "a FakeClient has its own locks in each process; use `holdfast dev` to test exclusion among processes"
+        )
+        return super()._start_engine()
+
+
 def _unpickle(key: str, owner: str | None) -> MemoryRuntime:
     if known := _by_key.get(key):
         return known
-    log.warning("a FakeClient has its own locks in each process; use `holdfast dev` to test exclusion among processes")
-    runtime = MemoryRuntime(owner, now, key)
+    runtime = _ForeignRuntime(owner, now, key)
     _foreign.append(runtime)
     return runtime
