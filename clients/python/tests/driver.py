@@ -16,6 +16,8 @@ from support import Clock
 def options_of(command):
     options = {key.removesuffix("_ms"): value / 1000 for key, value in command.items() if key.endswith("_ms")}
     options |= {key: command[key] for key in ("shared", "value", "strict") if key in command}
+    if "schedule" in command:
+        options["once"] = command["schedule"]
     if "permits" in command:
         options["permits"] = command["permits"], command["limit"]
     return options
