@@ -125,6 +125,24 @@ fn a_member_without_a_compose_service_of_its_name_is_restarted_and_queried_at_it
     assert!(String::from_utf8_lossy(&output.stdout).contains("node 4 matches"), "{output:?}");
 }
 
+#[test]
+fn a_command_gets_the_id_and_the_peer_host_of_each_member() {
+    // Node 4 has replaced node 1, so its id does not name its machine.
+    let leader = status(2, &["0.9.0"; 2], None)
+        .replace(r#""id":1,"#, r#""id":4,"#)
+        .replace("n2:7201", "[fd00::2]:7201");
+    for (command, restarts) in [
+        ("record_restart {id} {host} root@{host}", "4 n1 root@n1\n2 fd00::2 root@fd00::2\n"),
+        ("host=own-{id}; record_restart ${host} {host}", "own-4 n1\nown-2 fd00::2\n"),
+    ] {
+        let directory = TempDir::new().unwrap();
+        fs::write(directory.path().join("leader"), &leader).unwrap();
+        let output = run_script(&["--command", command, "--skip-comparison"], directory.path());
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(fs::read_to_string(directory.path().join("restarts")).unwrap(), restarts);
+    }
+}
+
 /// Runs `--compose` on a cluster with this status, and returns the tool and the service of each restart.
 fn compose_restarts(directory: &Path, leader: &str) -> String {
     fs::write(directory.join("leader"), leader).unwrap();
