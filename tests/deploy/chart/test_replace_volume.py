@@ -64,13 +64,26 @@ class ReplaceVolume(KubeletTest):
         self.helm("", "--reset-then-reuse-values")
         self.assertIn("node_id = 5", self.get("configmap", "holdfast")["data"]["holdfast-1.toml"])
 
-    def test_a_release_whose_fields_another_program_owns_gets_a_new_node(self):
-        self.helm()
+    def install_as_version(self, version):
+        """Installs a copy of the chart. In `version`, {} stands for the chart's own version."""
+        chart = shutil.copytree(CHART, self.directory / "chart")
+        metadata = chart / "Chart.yaml"
+        metadata.write_text(re.sub(r"(?m)(?<=^version: ).*", lambda own: version.format(own[0]), metadata.read_text()))
+        self.output(self.call("helm", "install", "--no-hooks", "holdfast", chart))
+
+    def test_a_release_of_flux_gets_a_new_node(self):
+        # Flux appends its source's revision to the version, and applies the release under its own name.
+        self.install_as_version("{}+0123456789ab")
         self.start_nodes(3)
-        # Flux applies the release under its own name.
         manifest = self.output(self.call("helm", "get", "manifest", "holdfast"))
         self.kubectl("apply", "--server-side", "--force-conflicts", "--field-manager=helm-controller", "--filename=-", stdin=manifest)
         self.assert_replaced_by(4)
+
+    def test_a_release_of_another_chart_version_is_left_unchanged(self):
+        self.install_as_version("0.1.0+0123456789ab")
+        self.wait_for_pods(3)
+        self.set_ready("holdfast-0", True)
+        self.assertIn("holdfast 0.1.0+0123456789ab. Pass that chart with --chart", self.try_here(*self.command).stderr)
 
     def test_a_release_without_server_side_apply_gets_a_new_node(self):
         self.helm("", "--server-side=false")
