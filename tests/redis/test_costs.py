@@ -31,8 +31,8 @@ def test_the_watchdog_renews_many_read_locks_while_others_wait_for_a_frozen_memb
         threading.Thread(target=list_channels, daemon=True).start()
     locks = [f"{name}:{number}" for number in range(100)]
     for _ in range(2):
-        assert leader.ask("EXPIRE", locks[0], 9)
-        eventually("a renewal", lambda: leader.ask("TTL", locks[0]) > 9)
+        expiry = leader.ask("PEXPIRETIME", locks[0])
+        eventually("a renewal", lambda expiry=expiry: leader.ask("PEXPIRETIME", locks[0]) > expiry + 1_000)
         assert leader.ask("EXISTS", *locks) == len(locks)
 
 
