@@ -2,7 +2,7 @@ package holdfast.client;
 
 import java.time.Duration;
 
-/** A run was completed in this {@linkplain LockOptions#oncePer interval}. */
+/** A run was completed in this period of the job's {@linkplain LockOptions#onSchedule schedule} or interval. */
 public final class AlreadyDoneException extends HoldfastException {
     private static final long serialVersionUID = 1;
 
@@ -22,8 +22,7 @@ public final class AlreadyDoneException extends HoldfastException {
     }
 
     /**
-     * Returns the time until the next run may start. It is zero if the call waited for a run that outlasted its
-     * interval.
+     * Returns the time until the next run may start. It is zero if the call waited for a run that outlasted its period.
      */
     public Duration nextIn() {
         return nextIn;

@@ -79,7 +79,7 @@ public final class Holdfast implements AutoCloseable {
     /**
      * Acquires a lock if it is free now. Throws if the cluster is unreachable.
      *
-     * @return empty if the lock is busy, or its {@linkplain LockOptions#oncePer run} is already done
+     * @return empty if the lock is busy, or its {@linkplain LockOptions#onSchedule run} is already done
      * @throws IllegalArgumentException if the options ask for a wait
      */
     public Optional<Hold> tryLock(String name, LockOptions options) {
@@ -109,7 +109,19 @@ public final class Holdfast implements AutoCloseable {
         return run(lock(name, options), work);
     }
 
-    /** Runs a scheduled job on one machine in each interval. See {@link #runOnce(String, LockOptions, Job)}. */
+    /**
+     * Runs a cron job on one machine for each time in its schedule. Call it from your scheduler on every machine. See
+     * {@link #runOnce(String, LockOptions, Job)}.
+     *
+     * @param schedule the cron expression and the time zone of your scheduler, such as {@code 0 4 * * * Europe/Berlin}
+     * @throws RefusedException if the cluster rejects the schedule
+     */
+    public <E extends Exception> boolean runOnce(String name, String schedule, Job<E> job)
+            throws E, InterruptedException {
+        return runOnce(name, LockOptions.defaults().onSchedule(schedule), job);
+    }
+
+    /** Runs a job on one machine in each interval. See {@link #runOnce(String, LockOptions, Job)}. */
     public <E extends Exception> boolean runOnce(String name, Duration interval, Job<E> job)
             throws E, InterruptedException {
         return runOnce(name, LockOptions.defaults().oncePer(interval), job);
@@ -126,7 +138,8 @@ public final class Holdfast implements AutoCloseable {
      * <p>A job that may have seen the stop signal of a closing client, or whose thread is interrupted when it returns,
      * counts only if it calls {@link Hold#complete}.
      *
-     * @param options must have {@link LockOptions#oncePer} or {@link LockOptions#strictlyOncePer}
+     * @param options must have {@link LockOptions#onSchedule}, {@link LockOptions#oncePer} or
+     *     {@link LockOptions#strictlyOncePer}
      * @return whether this call ran the job
      */
     public <E extends Exception> boolean runOnce(String name, LockOptions options, Job<E> job)
@@ -134,8 +147,8 @@ public final class Holdfast implements AutoCloseable {
         Options chosen = settings.waitsForCrashes()
                 ? Options.of(options).orCrashWait()
                 : Options.of(options).orNoWait();
-        if (!chosen.isOnce()) {
-            throw new IllegalArgumentException("runOnce requires the oncePer or strictlyOncePer option");
+        if (!chosen.isRun()) {
+            throw new IllegalArgumentException("runOnce requires the onSchedule, oncePer or strictlyOncePer option");
         }
         Work<Boolean, E> work = it -> {
             job.run(it);

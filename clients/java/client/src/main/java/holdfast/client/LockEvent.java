@@ -12,8 +12,8 @@ import org.jspecify.annotations.Nullable;
  * @param seq the event's sequence number in the cluster
  * @param cause why a hold or a wait ended
  * @param metadata the holder's metadata, or the leader's value
- * @param done whether a {@linkplain LockOptions#oncePer scheduled run} was completed, in the event that ends its hold.
- *     It is null in other events, and below cluster version 9
+ * @param done whether a {@linkplain LockOptions#onSchedule scheduled run} was completed, in the event that ends its
+ *     hold. It is null in other events, and below cluster version 9
  */
 public record LockEvent(
         String kind,

@@ -64,7 +64,17 @@ public sealed interface LockOptions permits Options {
     LockOptions maxHold(Duration duration);
 
     /**
-     * Makes the hold one run of a schedule that all machines share, such as a cron expression. After
+     * Makes the hold one run of a cron job. After {@link Hold#complete}, others get {@link AlreadyDoneException} until
+     * shortly before the next time in the schedule. A schedule cannot be combined with an interval.
+     *
+     * <p>Only the cluster parses the schedule. If it is invalid, the acquire throws {@link RefusedException}.
+     *
+     * @param schedule the cron expression and the time zone of your scheduler, such as {@code 0 4 * * * Europe/Berlin}
+     */
+    LockOptions onSchedule(String schedule);
+
+    /**
+     * Makes the hold one run of a job that has an interval instead of a {@linkplain #onSchedule schedule}. After
      * {@link Hold#complete}, others get {@link AlreadyDoneException} for the interval, less a tolerance for jitter.
      * That period begins with the first call that gets the lock, whether or not that attempt succeeds.
      */

@@ -95,6 +95,15 @@ final class Options implements LockOptions, Renewal.Option {
     }
 
     @Override
+    public Options onSchedule(String schedule) {
+        if (requireNonNull(schedule, "schedule").isBlank()) {
+            throw new IllegalArgumentException(
+                    "The schedule is empty; pass a cron expression and a time zone, as in \"0 4 * * * Europe/Berlin\"");
+        }
+        return withPeriod("schedule", schedule).copy(it -> it.isTolerant = true);
+    }
+
+    @Override
     public Options oncePer(Duration interval) {
         long intervalMs = Limits.millis("The interval", interval, 1, Limits.YEAR_MS);
         long toleranceMs = Math.max(intervalMs / 10, Math.min(intervalMs / 4, 60_000));
@@ -103,7 +112,7 @@ final class Options implements LockOptions, Renewal.Option {
 
     @Override
     public Options strictlyOncePer(Duration interval) {
-        return with("once", Map.of("period_ms", Limits.millis("The interval", interval, 1, Limits.YEAR_MS)))
+        return withPeriod("once", Map.of("period_ms", Limits.millis("The interval", interval, 1, Limits.YEAR_MS)))
                 .copy(it -> it.isTolerant = false);
     }
 
@@ -125,6 +134,13 @@ final class Options implements LockOptions, Renewal.Option {
     /** Sets a field of the request. */
     Options with(String field, Object value) {
         return copy(it -> it.fields.put(field, value));
+    }
+
+    private Options withPeriod(String field, Object value) {
+        if (isRun() && !fields.containsKey(field)) {
+            throw new IllegalArgumentException("onSchedule cannot be combined with oncePer or strictlyOncePer");
+        }
+        return with(field, value);
     }
 
     Options orNoWait() {
@@ -162,13 +178,14 @@ final class Options implements LockOptions, Renewal.Option {
         return waitMs.orElse(Scheduler.NEVER);
     }
 
-    boolean isOnce() {
-        return fields.containsKey("once");
+    /** Whether the hold is the run of a job. */
+    boolean isRun() {
+        return fields.containsKey("once") || fields.containsKey("schedule");
     }
 
     /**
-     * Whether the interval has a tolerance. Its period then counts from the first call that gets the lock, instead of
-     * the grant.
+     * Whether there is a schedule, or an interval with a tolerance. The cluster then assigns a call to a period by when
+     * the call began, instead of by its grant.
      */
     boolean isTolerant() {
         return isTolerant;

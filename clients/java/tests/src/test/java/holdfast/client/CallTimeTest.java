@@ -45,6 +45,12 @@ class CallTimeTest {
     }
 
     @Test
+    void aRequestWithAScheduleReportsItsDuration() throws Exception {
+        locks.runOnce(name, Contract.LEAP_DAYS, Hold::check);
+        assertThat(balancer.count(HEADER)).isPositive();
+    }
+
+    @Test
     void aStandbyThatResendsItsRequestKeepsItsCallTime() throws Exception {
         Hold running = others.lock(name, HOURLY);
         var standby = inThread(() -> locks.runOnce(name, HOURLY.maxWait(ofHours(9)), Hold::check));

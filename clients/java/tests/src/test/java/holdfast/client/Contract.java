@@ -31,6 +31,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 /** Tests of client behaviour that run against both a real node and the in-memory cluster. */
 abstract class Contract {
     static final LockOptions PLAIN = LockOptions.defaults();
+    /** A schedule whose period does not end during a test. */
+    static final String LEAP_DAYS = "0 0 29 2 * Europe/Berlin";
 
     final String name = UUID.randomUUID().toString();
     Holdfast locks;
@@ -161,6 +163,31 @@ abstract class Contract {
                 .isInstanceOf(IOException.class);
         assertThat(others.runOnce(name, ofHours(1), Hold::check)).isTrue();
         assertThat(locks.runOnce(name, ofHours(1), Hold::check)).isFalse();
+    }
+
+    @Test
+    void onlyASuccessfulRunCountsForItsSchedule() throws Exception {
+        assertThatThrownBy(() -> locks.runOnce(name, LEAP_DAYS, held -> {
+                    throw new IOException();
+                }))
+                .isInstanceOf(IOException.class);
+        locks.runOnce(name, LEAP_DAYS, held -> Thread.currentThread().interrupt());
+        assertThat(Thread.interrupted()).isTrue();
+        assertThat(others.runOnce(name, LEAP_DAYS, Hold::check)).isTrue();
+        assertThat(locks.runOnce(name, LEAP_DAYS, Hold::check)).isFalse();
+    }
+
+    @Test
+    void aStandbyWithAScheduleTakesOverFromAFailedRunAndDismissesTheNext() throws Exception {
+        LockOptions options = PLAIN.onSchedule(LEAP_DAYS).maxWait(ofHours(1));
+        Hold failing = locks.lock(name, options);
+        var first = inThread(() -> others.runOnce(name, options, Hold::check));
+        awaitQueue(1);
+        var second = inThread(() -> others.runOnce(name, options, Hold::check));
+        awaitQueue(2);
+        failing.close();
+        assertThat(first.get()).isTrue();
+        assertThat(second.get()).isFalse();
     }
 
     @Test

@@ -68,6 +68,15 @@ class CrashWaitTest {
     }
 
     @Test
+    void theRetryOfACrashedJobWithAScheduleRuns() throws Exception {
+        LockOptions options = LockOptions.defaults().onSchedule(Contract.LEAP_DAYS);
+        Hold crashing = others.lock(name, options.withTtl(ofSeconds(58)));
+        var retry = startWaiting(options);
+        crashing.expireAfter(ZERO);
+        assertThat(retry.get()).isTrue();
+    }
+
+    @Test
     void aRetryDuringTheDelayWaitsForItsEnd() throws Exception {
         others.lock(name, HOURLY.delay(ofSeconds(3))).expireAfter(ZERO);
         eventually(() -> others.state(name).holders().isEmpty());

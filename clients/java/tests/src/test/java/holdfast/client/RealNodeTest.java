@@ -13,6 +13,8 @@ import java.nio.file.Path;
 import java.util.concurrent.Future;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 class RealNodeTest extends Contract {
     @Override
@@ -23,6 +25,20 @@ class RealNodeTest extends Contract {
     @Override
     void forceRelease(String lock, long fence) {
         Nodes.shared().forceRelease(lock, fence);
+    }
+
+    @ParameterizedTest
+    @CsvSource({
+        "0 4 * * *, time zone",
+        "0 4 * * * Europe/Berlim, Europe/Berlim",
+        "0 0 4 ? * 2-6 Europe/Berlin, MON-FRI",
+        "CRON_TZ=Asia/Tokyo 0 4 * * *, 0 4 * * * Asia/Tokyo"
+    })
+    void anInvalidScheduleIsAnErrorWithTheNodesAdvice(String schedule, String advice) {
+        assertThatThrownBy(() -> locks.runOnce(name, schedule, Hold::check))
+                .isInstanceOfSatisfying(
+                        RefusedException.class, e -> assertThat(e.code()).isEqualTo("invalid_argument"))
+                .hasMessageContaining(advice);
     }
 
     @Test

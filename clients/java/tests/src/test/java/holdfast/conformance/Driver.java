@@ -79,7 +79,7 @@ public final class Driver {
             case "acquire" -> {
                 if (command.has("names")) {
                     acquired(client.lockAll(command.texts("names"), options(command)));
-                } else if (command.has("once_ms") && !command.has("wait_ms")) {
+                } else if ((command.has("once_ms") || command.has("schedule")) && !command.has("wait_ms")) {
                     runOnce(name, command);
                 } else {
                     acquired(client.lock(name, options(command)));
@@ -189,6 +189,9 @@ public final class Driver {
         if (command.has("once_ms")) {
             Duration interval = command.duration("once_ms");
             options = command.isTrue("strict") ? options.strictlyOncePer(interval) : options.oncePer(interval);
+        }
+        if (command.has("schedule")) {
+            options = options.onSchedule(command.text("schedule"));
         }
         return options;
     }

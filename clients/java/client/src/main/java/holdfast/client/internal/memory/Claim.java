@@ -9,11 +9,14 @@ import java.util.OptionalLong;
 
 /** A token's wait for one lock, and then its hold. */
 final class Claim {
+    /** Only a node can parse a schedule, so each counts as an interval of a minute, less its tolerance. */
+    private static final long SCHEDULE_PERIOD_MS = 45_000;
+
     final String name;
     final Json request;
     /** The part of the request that has the mode and the permits. */
     final Json share;
-    /** When the application called. Only a request with a tolerant interval has this time. */
+    /** When the application called. Only a request with a schedule or a tolerant interval has this time. */
     final OptionalLong calledAt;
 
     Object value;
@@ -51,12 +54,14 @@ final class Claim {
         return fence > 0;
     }
 
-    boolean isOnce() {
-        return request.has("once");
+    boolean isRun() {
+        return request.has("once") || request.has("schedule");
     }
 
     long periodMs() {
-        return request.object("once").number("period_ms");
+        return request.has("schedule")
+                ? SCHEDULE_PERIOD_MS
+                : request.object("once").number("period_ms");
     }
 
     boolean isShared() {

@@ -106,7 +106,7 @@ final class LockTable {
     }
 
     void complete(Claim claim) {
-        if (claim.isOnce()) {
+        if (claim.isRun()) {
             periods.complete(claim, now());
         }
     }
@@ -209,7 +209,7 @@ final class LockTable {
         endingsByToken.putIfAbsent(claim.token(), new Rejection(code));
         periods.ended(claim);
         Map<String, Object> event = claim.describe();
-        if (claim.isOnce()) {
+        if (claim.isRun()) {
             event.put("done", claim.isDone);
         }
         emit(kind, event, kind);

@@ -5,7 +5,7 @@ import java.util.Map;
 import java.util.Optional;
 
 /**
- * Decides which {@code once} requests a completed run covers.
+ * Decides which requests with a schedule or an interval a completed run covers.
  *
  * <p>If both have a call time, the period begins with the first call that gets the lock, whether or not that attempt
  * succeeds. Otherwise, it begins with the grant of the completed run.
@@ -49,7 +49,7 @@ final class Periods {
     /** Returns the error for a request that a completed run covers, even if the period has ended during its wait. */
     Optional<Rejection> rejectionOf(Claim claim, long now) {
         Run run = completedRuns.get(claim.name);
-        if (run == null || !claim.isOnce()) {
+        if (run == null || !claim.isRun()) {
             return Optional.empty();
         }
         boolean byCallTime = claim.calledAt.isPresent() && run.hold().calledAt.isPresent();
