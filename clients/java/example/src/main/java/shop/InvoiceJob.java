@@ -1,26 +1,33 @@
 package shop;
 
-import holdfast.client.Hold;
-import net.javacrumbs.shedlock.spring.annotation.SchedulerLock;
+import holdfast.client.Holdfast;
+import org.springframework.beans.factory.annotation.Value;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.scheduling.annotation.Scheduled;
 import org.springframework.stereotype.Component;
 
-/** A ShedLock job: all instances have the schedule, and one of them runs it. */
+/** A cron job: all instances have the schedule, and one of them runs it each time. */
 @Component
 public class InvoiceJob {
-    private final JdbcClient database;
+    private static final String CRON = "${shop.invoice-cron}";
+    private static final String ZONE = "${shop.time-zone}";
 
-    InvoiceJob(JdbcClient database) {
+    private final Holdfast locks;
+    private final JdbcClient database;
+    private final String schedule;
+
+    InvoiceJob(Holdfast locks, JdbcClient database, @Value(CRON + " " + ZONE) String schedule) {
+        this.locks = locks;
         this.database = database;
+        this.schedule = schedule;
     }
 
-    @Scheduled(cron = "${shop.invoice-cron}")
-    @SchedulerLock(name = "invoice-job", lockAtLeastFor = "${shop.invoice-at-least}")
-    public void invoices() {
-        Hold hold = Hold.current();
-        database.sql("INSERT INTO invoice_runs (owner, fence) VALUES (?, ?)")
-                .params(hold.owner(), hold.fence())
-                .update();
+    @Scheduled(cron = CRON, zone = ZONE)
+    public void invoices() throws InterruptedException {
+        locks.runOnce("invoice-job", schedule, held -> {
+            database.sql("INSERT INTO invoice_runs (owner, fence) VALUES (?, ?)")
+                    .params(held.owner(), held.fence())
+                    .update();
+        });
     }
 }

@@ -25,8 +25,7 @@ class ExampleTest {
     @Test
     void theJobRunsOnceAPausedWriteIsRefusedAndAKilledInstanceFreesItsLocks() throws Exception {
         try (var postgres = new Postgres();
-                var nodes = new Nodes(1);
-                var locks = nodes.client()) {
+                var nodes = new Nodes(1)) {
             sql = postgres.sql();
             for (String owner : List.of("a", "b")) {
                 instances.put(
@@ -38,11 +37,10 @@ class ExampleTest {
                                 "--holdfast.endpoints=" + nodes.endpoints(),
                                 "--holdfast.owner=" + owner,
                                 "--spring.datasource.url=" + postgres.url(),
-                                "--shop.invoice-cron=* * * * * *",
-                                "--shop.invoice-at-least=1h"));
+                                "--shop.invoice-cron=* * * * * *"));
             }
             instances.values().forEach(it -> it.awaitOutput("Started ShopApplication"));
-            eventually(() -> !sql.queryForList("SELECT owner FROM invoice_runs").isEmpty());
+            assertOneInvoiceRunPerSecond();
 
             String paused = failDuringOrder(1, "STOP");
             instances.get(paused).signal("CONT");
@@ -51,10 +49,15 @@ class ExampleTest {
 
             String killed = failDuringOrder(2, "KILL");
             assertThat(shipperOf(2)).doesNotStartWith(killed);
-
-            assertThat(locks.state("invoice-job").isHeld()).isTrue();
-            assertThat(sql.queryForList("SELECT owner FROM invoice_runs")).hasSize(1);
         }
+    }
+
+    /** If both instances ran the job, eight runs would span 4 s. A late run can shorten the usual 7 s by about 2 s. */
+    private void assertOneInvoiceRunPerSecond() {
+        sql.update("DELETE FROM invoice_runs");
+        eventually(() -> sql.queryForList("SELECT owner FROM invoice_runs").size() >= 8);
+        String span = "SELECT extract(epoch FROM max(ran_at) - min(ran_at)) FROM invoice_runs";
+        assertThat(sql.queryForObject(span, Double.class)).isGreaterThan(4.5);
     }
 
     /** Signals the instance that works on a new order, and returns its name once the order is shipped. */

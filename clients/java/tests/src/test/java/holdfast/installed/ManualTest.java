@@ -18,7 +18,7 @@ import net.javacrumbs.shedlock.core.LockProvider;
 import net.javacrumbs.shedlock.core.SimpleLock;
 import org.junit.jupiter.api.Test;
 
-/** Compiles and runs the Java blocks of the manual. Each is a program, a method of a bean, or statements. */
+/** Compiles and runs the Java blocks of the manual. Each is a program, members of a bean, or statements. */
 class ManualTest {
     private static final String FRAME = """
       import holdfast.client.*;
@@ -70,7 +70,7 @@ class ManualTest {
             for (String block : matches("(?s)```java\n(.*?)```", page)) {
                 if (block.startsWith("import")) {
                     sandbox.write("Invoices.java", block);
-                } else if (block.startsWith("@")) {
+                } else if (block.startsWith("@") || block.startsWith("static")) {
                     methods.append(block);
                 } else {
                     statements.append("{\n").append(block).append("}\n");
