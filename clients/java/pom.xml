@@ -26,6 +26,7 @@
     <spring.version>7.1.1</spring.version>
     <!-- The starter also supports Spring Boot 3, and is tested with its latest release. -->
     <spring-boot-3.version>3.5.16</spring-boot-3.version>
+    <!-- ShedLock's modules need the same version, and this is the latest release of shedlock-spring. -->
     <shedlock.version>7.12.0</shedlock.version>
     <nullaway.level>ERROR</nullaway.level>
   </properties>

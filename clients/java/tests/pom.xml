@@ -26,6 +26,7 @@
         <type>pom</type>
         <scope>import</scope>
       </dependency>
+      <!-- Libraries that work with Spring, such as Mockito and Jackson, have the versions that applications get. -->
       <dependency>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-dependencies</artifactId>
@@ -115,6 +116,7 @@
     <dependency>
       <groupId>org.awaitility</groupId>
       <artifactId>awaitility</artifactId>
+      <version>4.4.1</version>
       <scope>test</scope>
     </dependency>
     <dependency>
