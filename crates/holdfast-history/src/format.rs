@@ -213,6 +213,26 @@ mod tests {
     }
 
     #[test]
+    fn holders_can_be_copied_from_the_responses_of_the_api() {
+        let parse = |json| serde_json::from_str::<Outcome>(json).unwrap();
+        assert_eq!(
+            parse(
+                r#"{"refused":{"code":"held","holder":{"owner":"a","caller":"app","fence":1,"expires_in_ms":5}}}"#
+            ),
+            parse(r#"{"refused":{"code":"held","holder":{"owner":"a","fence":1,"expires_in_ms":5}}}"#),
+        );
+        assert_eq!(
+            parse(
+                r#"{"ok":{"seen":{"holders":[{"owner":"a","caller":"app","fence":1,"ttl_ms":9,"expires_in_ms":5,"held_ms":4,
+                "mode":"exclusive","permits":1,"slots":[0],"session":"7","metadata":{},"max_left_ms":8,"releasing":true}]}}}"#
+            ),
+            parse(
+                r#"{"ok":{"seen":{"holders":[{"owner":"a","fence":1,"expires_in_ms":5,"permits":1,"slots":[0]}]}}}"#
+            ),
+        );
+    }
+
+    #[test]
     fn unknown_kinds_and_fields_are_refused_by_name() {
         for (line, name) in [
             (r#"{"event":{"seq":1}}"#, "event"),
@@ -225,6 +245,7 @@ mod tests {
                 "mode",
             ),
             (r#"{"complete":{"id":1,"at_ns":1,"outcome":{"refused":{"code":"revoked"}}}}"#, "revoked"),
+            (r#"{"complete":{"id":1,"at_ns":1,"outcome":{"ok":{"granted":{"token":"secret"}}}}}"#, "token"),
         ] {
             let error = serde_json::from_str::<Entry>(line).unwrap_err().to_string();
             assert!(error.contains(&format!("`{name}`")), "{error}");

@@ -73,8 +73,9 @@ pub enum Success {
 }
 
 /// A holder, as reported to other clients.
+///
+/// Recorders copy this object from the API's responses, which can grow, so fields that the checks do not need are ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Holder {
     /// Public label.
     pub owner: Arc<str>,

@@ -5,7 +5,7 @@ use std::io::BufRead;
 use crate::format::{Entry, Header};
 use crate::history::{History, HistoryBuilder, HistoryError};
 
-/// Reads a whole history. Empty lines are skipped. Unknown content is an error.
+/// Reads a whole history. Empty lines are skipped. Unknown content is an error, except in a holder.
 ///
 /// # Errors
 /// Fails on unreadable or invalid input. The error includes the line number and, if known, the field.
