@@ -36,7 +36,7 @@ type Client struct {
 	background     context.Context // Ends when Close stops waiting for releases.
 	stopBackground context.CancelCauseFunc
 
-	work    group // The calls of Do, Once and Lead.
+	work    group // The calls of Do, OnSchedule, Once and Lead.
 	active  group // The client's own calls and goroutines.
 	closing atomic.Bool
 	closed  chan struct{}

@@ -15,7 +15,7 @@ const (
 	holderReadPauseMax = 2 * time.Second
 )
 
-// defaultWait is the wait of Once, unless a later [Wait] replaces it.
+// defaultWait is the wait of OnSchedule and Once, unless a later [Wait] replaces it.
 func defaultWait(s *spec) error {
 	s.wait, s.isWaitDefault = 0, true
 	return nil

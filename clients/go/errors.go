@@ -124,7 +124,7 @@ func (e *DeadlockError) Error() string {
 // Is matches [ErrDeadlock].
 func (e *DeadlockError) Is(target error) bool { return target == ErrDeadlock }
 
-// AlreadyDoneError means that a run with [Every] was completed in this interval.
+// AlreadyDoneError means that a run with [Schedule] or [Every] was completed in this period.
 type AlreadyDoneError struct {
 	Name   string
 	Owner  string // Who completed the run.

@@ -18,11 +18,14 @@ type (
 
 func (f FuncJob) Run() { f() }
 
-// oncePer returns a cron.JobWrapper. Give each job its own name: cron.NewChain(oncePer(…)).Then(job).
-func oncePer(locks *holdfast.Client, name string, interval time.Duration) func(Job) Job {
+// onSchedule returns a cron.JobWrapper. Give each job its own wrapper, with its name and schedule:
+//
+//	job = cron.NewChain(onSchedule(locks, "report", times+" "+zone)).Then(job)
+//	_, err := scheduler.AddJob("CRON_TZ="+zone+" "+times, job)
+func onSchedule(locks *holdfast.Client, name, schedule string) func(Job) Job {
 	return func(job Job) Job {
 		return FuncJob(func() {
-			_, err := locks.Once(context.Background(), name, interval, func(context.Context, *holdfast.Held) error {
+			_, err := locks.OnSchedule(context.Background(), name, schedule, func(context.Context, *holdfast.Held) error {
 				job.Run()
 				return nil
 			})
@@ -35,13 +38,14 @@ func oncePer(locks *holdfast.Client, name string, interval time.Duration) func(J
 
 // A job wrapper for robfig/cron runs each tick on one machine.
 func Example_cron() {
+	const times, zone = "0 * * * *", "Europe/Berlin"
 	cluster := holdfasttest.NewCluster()
 	defer cluster.Close()
 
 	for hour := range 2 {
 		for _, machine := range []string{"a", "b"} {
 			report := FuncJob(func() { fmt.Println("hour", hour, "on", machine) })
-			oncePer(cluster.Client(), "report", time.Hour)(report).Run()
+			onSchedule(cluster.Client(), "report", times+" "+zone)(report).Run()
 		}
 		cluster.Advance(time.Hour)
 	}

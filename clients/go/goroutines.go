@@ -14,7 +14,7 @@ import (
 type goroutines struct {
 	mu        sync.Mutex // Also guards lease.taker.
 	holds     map[goroutineKey][]*lease
-	workDepth map[string]int  // How many calls of Do, Once and Lead each goroutine is in.
+	workDepth map[string]int  // How many calls of Do, OnSchedule, Once and Lead each goroutine is in.
 	sawClose  map[string]bool // Which of those goroutines got an error that reports the close.
 }
 

@@ -30,7 +30,8 @@ func (c *Client) LockMany(ctx context.Context, names []string, options ...Option
 }
 
 // Do acquires a lock like [Client.Lock], runs work, and releases the lock even after a panic. The context passed to
-// work is cancelled when ctx is done or the lock is lost. With [Every], it completes the run like [Client.Once].
+// work is cancelled when ctx is done or the lock is lost. With [Schedule] or [Every], it completes the run like
+// [Client.OnSchedule].
 //
 // Do returns the error from work, joined with a [*LostError] if the lock was lost. Other release errors are only
 // logged, because the work has already finished.
@@ -43,23 +44,39 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 	return held.run(ctx, work)
 }
 
-// Once runs work once per interval across all machines that call it, and reports whether it ran here. The run is
-// completed if work returns nil. If another machine has completed it or is running it, Once returns false and nil. An
-// unreachable cluster is an error, and so is a ctx that ends while Once waits.
+// OnSchedule runs work once per period of a cron schedule across all machines that call it, and reports whether it ran
+// here. It does not start the job: call it from your scheduler, and pass the scheduler's expression and time zone, as in
+// "0 4 * * * Europe/Berlin". A late call belongs to the period in which it arrives.
 //
-// Without [Wait], Once skips a running job when it has seen that the holder is alive, and takes over from a holder that
-// has crashed. For the limits, which include the deadline of ctx, see "The libraries wait for a crashed holder" in
-// docs/reference/once.md. With [Wait], Once stands by for that long, and takes over if the run fails in that time.
+// The run is completed if work returns nil. If another machine has completed it or is running it, OnSchedule returns
+// false and nil. An invalid schedule and an unreachable cluster are errors, and so is a ctx that ends during a wait.
+//
+// Without [Wait], OnSchedule skips a running job when it has seen that the holder is alive, and takes over from a holder
+// that has crashed. For the limits, which include the deadline of ctx, see "The libraries wait for a crashed holder" in
+// docs/reference/once.md. With [Wait], it stands by for that long, and takes over if the run fails in that time.
 //
 // If work may have seen its context cancelled, it may have stopped halfway, so returning nil does not complete the run.
 // To complete it regardless, end work with "return held.Complete(ctx)".
+func (c *Client) OnSchedule(
+	ctx context.Context, name, schedule string, work func(context.Context, *Held) error, options ...Option,
+) (ran bool, err error) {
+	return c.runJob(ctx, name, Schedule(schedule), work, options)
+}
+
+// Once is like [Client.OnSchedule] for callers without fixed times, and runs work once per interval.
 //
-// The interval has a tolerance for the jitter of cron. With a [time.Ticker] on each machine, add [Strict].
+// The interval has a tolerance for jitter. With a [time.Ticker] on each machine, add [Strict].
 func (c *Client) Once(
 	ctx context.Context, name string, interval time.Duration, work func(context.Context, *Held) error, options ...Option,
 ) (ran bool, err error) {
+	return c.runJob(ctx, name, Every(interval), work, options)
+}
+
+func (c *Client) runJob(
+	ctx context.Context, name string, period Option, work func(context.Context, *Held) error, options []Option,
+) (ran bool, err error) {
 	defer c.beginWork()()
-	held, err := c.Lock(ctx, name, slices.Concat([]Option{defaultWait, Every(interval)}, options)...)
+	held, err := c.Lock(ctx, name, slices.Concat([]Option{defaultWait, period}, options)...)
 	if errors.Is(err, ErrAlreadyDone) || errors.Is(err, ErrBusy) && ctx.Err() == nil {
 		return false, nil
 	} else if err != nil {
@@ -73,7 +90,7 @@ func (c *Client) lock(ctx context.Context, kind kind, names []string, options []
 	if err != nil {
 		return nil, err
 	}
-	if kind == oneLock && s.interval > 0 && !s.strict {
+	if kind == oneLock && s.isRun() && !s.strict {
 		now := c.now()
 		s.calledAt = &now
 	}
@@ -166,7 +183,7 @@ func (h *Held) Detach() *Held {
 // If ctx is already done, Release waits for at most a second and then continues in the background.
 func (h *Held) Release(ctx context.Context) error { return h.lease.release(ctx, unfinished) }
 
-// Complete is like [Held.Release], and marks the run of a hold with [Every] as done.
+// Complete is like [Held.Release], and marks the run of a hold with [Schedule] or [Every] as done.
 func (h *Held) Complete(ctx context.Context) error { return h.lease.release(ctx, completed) }
 
 func (h *Held) run(ctx context.Context, work func(context.Context, *Held) error) (err error) {

@@ -27,7 +27,8 @@ type Option func(*spec) error
 // client renews the lease. The default is 30 s.
 func TTL(d time.Duration) Option { return durationOption("TTL", "ttl_ms", d, ttlMin, day) }
 
-// Wait limits the wait for a busy lock. With 0 or less, the call tries once, even in [Client.Once].
+// Wait limits the wait for a busy lock. With 0 or less, the call tries once, even in [Client.OnSchedule] and
+// [Client.Once].
 func Wait(d time.Duration) Option {
 	return func(s *spec) error {
 		s.wait, s.isWaitDefault = min(max(d, 0), forever), false
@@ -108,7 +109,20 @@ func MaxHold(d time.Duration) Option {
 	return durationOption("MaxHold", "max_hold_ms", d, ttlMin, 366*day)
 }
 
-// Every makes the hold one run of a schedule with this interval, from 1 ms to 366 days. After [Held.Complete], others
+// Schedule makes the hold one run of a job with this cron schedule and time zone, such as "0 4 * * * Europe/Berlin".
+// After [Held.Complete], others get [ErrAlreadyDone] until the schedule's next period. Only the cluster parses the
+// schedule, and its rejection matches [ErrInvalid]. An election cannot have a schedule.
+func Schedule(schedule string) Option {
+	return func(s *spec) error {
+		if schedule == "" {
+			return invalid(`the schedule is empty; pass a cron expression and a time zone, such as "0 4 * * * Europe/Berlin"`)
+		}
+		s.fields["schedule"] = schedule
+		return nil
+	}
+}
+
+// Every makes the hold one run of a job with this interval, from 1 ms to 366 days. After [Held.Complete], others
 // get [ErrAlreadyDone] until the interval is over, less a tolerance for the jitter of schedulers.
 func Every(interval time.Duration) Option {
 	return func(s *spec) error {

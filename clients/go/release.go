@@ -70,7 +70,7 @@ func (l *lease) completesRun(mode releaseMode) bool {
 	if lost := (*LostError)(nil); errors.As(l.err(), &lost) && lost.Reason != LostClosed {
 		return false
 	}
-	return mode == completed && l.spec.fields["once"] != nil
+	return mode == completed && l.spec.isRun()
 }
 
 // endWithoutRelease ends a lease that another client takes over. A later release does nothing.

@@ -26,8 +26,8 @@ func (c *Client) Close() error {
 }
 
 // Shutdown cancels all requests and the contexts of all holds. It keeps renewing until the callbacks of [Client.Do],
-// [Client.Once] and [Client.Lead] have returned. Then it releases all holds and sessions, which takes at most 3 s, and
-// closes the connections.
+// [Client.OnSchedule], [Client.Once] and [Client.Lead] have returned. Then it releases all holds and sessions, which
+// takes at most 3 s, and closes the connections.
 //
 // If ctx is done while a callback is still running, the remaining leases are left to expire, and the error wraps ctx's
 // error. The client cannot track work under a plain [Client.Lock], so stop that work first. Further calls only wait for
@@ -51,8 +51,8 @@ func (c *Client) Shutdown(ctx context.Context) error {
 	}
 }
 
-// beginWork registers a call of Do, Once or Lead. If the client is closing, the last such call waits for the releases,
-// because the application may exit as soon as it returns.
+// beginWork registers a call of Do, OnSchedule, Once or Lead. If the client is closing, the last such call waits for the
+// releases, because the application may exit as soon as it returns.
 func (c *Client) beginWork() (end func()) {
 	endWork, leaveGoroutine := c.work.begin(), c.goroutines.enterWork()
 	return func() {

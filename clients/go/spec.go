@@ -31,7 +31,7 @@ type spec struct {
 	interval       time.Duration
 	strict         bool
 	calledAt       *time.Duration // For a tolerant run: when the caller began to acquire. Its period counts from then.
-	isWaitDefault  bool           // Whether Once has chosen the wait, instead of its caller.
+	isWaitDefault  bool           // Whether OnSchedule or Once has chosen the wait, instead of its caller.
 	renewsEarly    bool           // Whether other machines may be waiting for a renewal, as proof that the holder is alive.
 	session        *lease
 	fields         map[string]any // The rest of the acquire's body.
@@ -71,6 +71,10 @@ func (s *spec) checkCombination() error {
 	switch {
 	case s.share.shared && s.share.permits > 0:
 		return invalid("set either Shared or Permits, not both")
+	case s.hasSchedule() && s.interval > 0:
+		return invalid("set either a schedule or an interval, not both")
+	case s.hasSchedule() && s.kind == election:
+		return invalid("an election cannot have a schedule; use OnSchedule")
 	case s.strict && s.interval == 0:
 		return invalid("Strict needs an interval: use it with Once or Every")
 	case s.session != nil && s.fields["ttl_ms"] != nil:
@@ -86,6 +90,11 @@ func (s *spec) checkCombination() error {
 	}
 	return nil
 }
+
+func (s *spec) hasSchedule() bool { return s.fields["schedule"] != nil }
+
+// isRun reports whether the hold is the run of a job.
+func (s *spec) isRun() bool { return s.hasSchedule() || s.fields["once"] != nil }
 
 type once struct {
 	Period millis `json:"period_ms"`

@@ -17,8 +17,9 @@ type ticket struct {
 		Kind   string        `json:"kind"`
 		Claims []ticketClaim `json:"claims"`
 		Fields struct {
-			Owner string `json:"owner"`
-			Once  *once  `json:"once,omitempty"`
+			Owner    string `json:"owner"`
+			Once     *once  `json:"once,omitempty"`
+			Schedule string `json:"schedule,omitempty"`
 		} `json:"fields"`
 	} `json:"target"`
 }
@@ -76,6 +77,7 @@ func writeTicket(s *spec, token string) (string, error) {
 	if run, ok := s.fields["once"].(once); ok {
 		t.Target.Fields.Once = &run
 	}
+	t.Target.Fields.Schedule, _ = s.fields["schedule"].(string)
 	for _, name := range s.names {
 		claim := ticketClaim{Name: name, Permits: s.shares[name].permits, Limit: s.shares[name].limit}
 		if s.shares[name].shared {
@@ -100,6 +102,9 @@ func readTicket(text string) (s *spec, token string, err error) {
 	}
 	if run := t.Target.Fields.Once; run != nil {
 		s.fields["once"] = *run
+	}
+	if schedule := t.Target.Fields.Schedule; schedule != "" {
+		s.fields["schedule"] = schedule
 	}
 	for _, claim := range t.Target.Claims {
 		if err := checkName(claim.Name); err != nil {

@@ -1,8 +1,9 @@
 // Package holdfasttest provides an in-memory Holdfast cluster for unit tests.
 //
 // Its clients are real [holdfast.Client] values, so your code needs no interface. It supports queues, fencing tokens,
-// shared locks, permits with slots, multi-lock acquires, once-per-interval runs, sessions, elections and events. It has
+// shared locks, permits with slots, multi-lock acquires, scheduled jobs, sessions, elections and events. It has
 // no access policy or deadlock detection between waiters. Leases do not expire by themselves: use [Cluster.Lose].
+// It does not parse cron schedules, and treats each as an interval of a minute.
 package holdfasttest
 
 import (
@@ -77,7 +78,7 @@ func (c *Cluster) Lose(name string) {
 	c.eachClient(renewAll)
 }
 
-// Advance moves the cluster's clock, which otherwise stands still. This affects intervals, lock delays, and minimum and
+// Advance moves the cluster's clock, which otherwise stands still. This affects periods, lock delays, and minimum and
 // maximum hold times.
 func (c *Cluster) Advance(d time.Duration) {
 	c.update(func() { c.table.now += d.Milliseconds() })

@@ -3,6 +3,9 @@ package holdfasttest
 // runKept is how long a completed run still rejects the late requests of earlier calls, in milliseconds.
 const runKept = 75_000
 
+// schedulePeriod is the period of an interval of a minute, which stands in for every cron schedule.
+const schedulePeriod = 45_000
+
 // A run is a lock's last completed run.
 type run struct {
 	owner string

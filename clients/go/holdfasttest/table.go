@@ -32,6 +32,7 @@ type attempt struct {
 	Value    json.RawMessage
 	Done     bool
 	To       string
+	Schedule string
 	TTL      int64 `json:"ttl_ms"`
 	Wait     int64 `json:"wait_ms"`
 	Delay    int64 `json:"delay_ms"`

@@ -89,6 +89,9 @@ func (t transport) acquire(request *http.Request, name string, a *attempt) (resp
 	for _, c := range a.Locks {
 		c.Mode = cmp.Or(c.Mode, "exclusive")
 	}
+	if a.Schedule != "" {
+		a.Once.Period = schedulePeriod
+	}
 	if a.Value != nil {
 		a.Metadata = a.Value
 	}

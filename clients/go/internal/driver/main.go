@@ -19,6 +19,7 @@ import (
 
 type command struct {
 	Command, Name, Prefix, To     string
+	Schedule                      string
 	Names                         []string
 	Shared, Session, Done, Strict bool
 	Deaf                          bool
@@ -33,8 +34,8 @@ type command struct {
 	Hold                          int64  `json:"hold_ms"`
 }
 
-// Only Once waits for a crashed holder, but it hides why it has skipped a job, which other cases need to know.
-var usesOnce = flag.Bool("once", false, "acquire through Once, and report every skipped job as busy")
+// Only OnSchedule and Once wait for a crashed holder, but they hide why they have skipped a job, which other cases need to know.
+var usesOnce = flag.Bool("once", false, "acquire through OnSchedule or Once, and report every skipped job as busy")
 
 type event map[string]any
 
@@ -152,8 +153,13 @@ func (d *driver) call(ctx context.Context, c command) (event, error) {
 	return nil, errors.New("unknown command " + c.Command)
 }
 
-func (d *driver) once(ctx context.Context, c command) (event, error) {
-	ran, err := d.locks.Once(ctx, c.Name, ms(c.Once), d.work, d.options(c)...)
+func (d *driver) once(ctx context.Context, c command) (_ event, err error) {
+	var ran bool
+	if c.Schedule != "" {
+		ran, err = d.locks.OnSchedule(ctx, c.Name, c.Schedule, d.work, d.options(c)...)
+	} else {
+		ran, err = d.locks.Once(ctx, c.Name, ms(c.Once), d.work, d.options(c)...)
+	}
 	if !ran {
 		return event{"event": "failed", "error": "busy"}, err
 	}
@@ -205,6 +211,7 @@ func (d *driver) options(c command) []holdfast.Option {
 	add(c.Permits > 0, holdfast.Permits(c.Permits, c.Limit))
 	add(c.MaxHold > 0, holdfast.MaxHold(ms(c.MaxHold)))
 	add(c.Once > 0, holdfast.Every(ms(c.Once)))
+	add(c.Schedule != "", holdfast.Schedule(c.Schedule))
 	add(c.Strict, holdfast.Strict())
 	add(c.Session, holdfast.InSession(d.session.Load()))
 	return options

@@ -61,6 +61,11 @@ func TestBadArgumentsNameTheirLimit(t *testing.T) {
 			"LockMany takes only":               errorOf(s.locks.LockMany(s.ctx, []string{"a"}, in)),
 			"OpenSession takes only":            errorOf(s.locks.OpenSession(s.ctx, holdfast.Shared())),
 			"one leader":                        errorOf(s.locks.Campaign(s.ctx, s.name, nil, holdfast.Shared())),
+			"the schedule is empty":             errorOf(s.locks.OnSchedule(s.ctx, s.name, "", nil)),
+			"either a schedule or an interval":  errorOf(s.locks.OnSchedule(s.ctx, s.name, yearly, nil, hourly)),
+			"Strict needs an interval":          errorOf(s.locks.OnSchedule(s.ctx, s.name, yearly, nil, holdfast.Strict())),
+			"LockMany takes only TTL":           errorOf(s.locks.LockMany(s.ctx, []string{"a"}, holdfast.Schedule(yearly))),
+			"election cannot have a schedule":   errorOf(s.locks.Campaign(s.ctx, s.name, nil, holdfast.Schedule(yearly))),
 		} {
 			is(t, err, holdfast.ErrInvalid)
 			contains(t, err, want)

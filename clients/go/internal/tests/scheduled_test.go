@@ -3,6 +3,7 @@ package tests
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -11,6 +12,9 @@ import (
 	"holdfast.example/holdfast/holdfasttest"
 )
 
+// The periods of this schedule are so long that a test stays within one.
+const yearly = "0 4 1 1 * Europe/Berlin"
+
 var hourly = holdfast.Every(time.Hour)
 
 func succeed(context.Context, *holdfast.Held) error { return nil }
@@ -18,6 +22,47 @@ func succeed(context.Context, *holdfast.Held) error { return nil }
 // runHourly reports whether the job ran.
 func (s *scene) runHourly(options ...holdfast.Option) bool {
 	return must(s.locks.Once(s.ctx, s.name, time.Hour, succeed, options...))
+}
+
+func TestOnScheduleRunsUntilARunSucceeds(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *scene) {
+		failure := errors.New("the job failed")
+		_, err := s.locks.OnSchedule(s.ctx, s.name, yearly, func(context.Context, *holdfast.Held) error { return failure })
+		is(t, err, failure)
+		same(t, must(s.others.OnSchedule(s.ctx, s.name, yearly, succeed)), true)
+		same(t, must(s.locks.OnSchedule(s.ctx, s.name, yearly, nil)), false)
+	})
+}
+
+func TestAdoptedHoldCompletesTheRunOfItsSchedule(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *scene) {
+		ticket := must(s.lock(holdfast.Schedule(yearly)).Export())
+		ok(t, must(s.others.Adopt(s.ctx, ticket)).Complete(s.ctx))
+		is(t, errorOf(s.locks.TryLock(s.ctx, s.name, holdfast.Schedule(yearly))), holdfast.ErrAlreadyDone)
+	})
+}
+
+func TestRejectedScheduleIsAnErrorWithTheNodesAdvice(t *testing.T) {
+	t.Parallel()
+	s := newScene(t, connect(t), nil)
+	for _, schedule := range []string{"0 4 * * *", "0 4 * * * Europe/Atlantis", "CRON_TZ=Europe/Berlin 0 4 * * *"} {
+		_, err := s.locks.OnSchedule(s.ctx, s.name, schedule, nil)
+		is(t, err, holdfast.ErrInvalid)
+		contains(t, err, "time zone")
+	}
+}
+
+func TestStandInTreatsAnyScheduleAsAMinute(t *testing.T) {
+	t.Parallel()
+	cluster := holdfasttest.NewCluster()
+	defer cluster.Close()
+	locks := cluster.Client()
+	var ran []bool
+	for range 3 {
+		ran = append(ran, must(locks.OnSchedule(t.Context(), "job", yearly, succeed)))
+		cluster.Advance(30 * time.Second)
+	}
+	same(t, ran, "[true false true]")
 }
 
 func TestTakeOverKeepsThePeriodOfTheFirstCall(t *testing.T) {
