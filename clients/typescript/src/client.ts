@@ -2,7 +2,7 @@
 
 import { Cluster, Retries } from "./calls/cluster.js";
 import { checkFence, getElection, getLock, listLocks } from "./calls/queries.js";
-import { lockTarget, parseTarget } from "./calls/target.js";
+import { isRun, lockTarget, parseTarget } from "./calls/target.js";
 import { watch } from "./calls/watch.js";
 import { acquireAfterCrash } from "./holds/crash-wait.js";
 import { HeldHandle, LeadershipHandle, SessionHandle } from "./holds/handles.js";
@@ -103,17 +103,21 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Wraps a scheduled job so that it runs once per interval across all machines. If a run fails, another call may run
-   * the job again. Skipped calls return undefined. Without `waitMs`, a call that finds the job running skips it
-   * when it has seen that the holder is alive, and takes over from a holder that has crashed. For the limits, see "The
-   * libraries wait for a crashed holder" in docs/reference/once.md.
+   * Wraps a job so that it runs once per period across all machines. Call the wrapper from your scheduler, and set
+   * `schedule` to the scheduler's cron expression and time zone. For callers without fixed times, set `everyMs` instead.
+   *
+   * If a run fails, another call may run the job again. Skipped calls return undefined. Without `waitMs`, a call that
+   * finds the job running skips it when it has seen that the holder is alive, and takes over from a holder that has
+   * crashed. For the limits, see "The libraries wait for a crashed holder" in docs/reference/once.md.
    */
   once<This, Args extends unknown[], T>(
     name: string,
-    options: LockOptions & { everyMs: number },
+    options: LockOptions & ({ schedule: string } | { everyMs: number }),
     job: Job<This, Args, T>,
   ): Wrapped<This, Args, T> {
-    inRange("everyMs", options?.everyMs, 1, 366 * DAY_MS);
+    if (options?.schedule === undefined && options?.everyMs === undefined) {
+      throw new TypeError('once needs a schedule, such as "0 4 * * * Europe/Berlin", or an interval in everyMs');
+    }
     return this.singleton(name, options, job);
   }
 
@@ -231,7 +235,7 @@ async function acquire(
 ): Promise<HeldHandle> {
   const registry = client[REGISTRY]();
   const parsed = lockTarget(names, options);
-  const target = { ...parsed, calledAt: options.everyMs && !options.strict ? registry.cluster.clock() : undefined };
+  const target = { ...parsed, calledAt: isRun(parsed) && !options.strict ? registry.cluster.clock() : undefined };
   const waitMs = options.waitMs === undefined ? defaultWaitMs : target.waitMs;
   const acquiring =
     waitMs === undefined

@@ -28,11 +28,10 @@ const commands = {
     offset += ms;
     emit("advanced");
   },
-  async acquire({ name, names, shared, permits, limit, strict, ...given }) {
+  async acquire({ name, names, shared, permits, limit, strict, schedule, ...given }) {
     const times = { ttlMs: given.ttl_ms, waitMs: given.wait_ms, maxHoldMs: given.max_hold_ms, everyMs: given.once_ms };
-    store(
-      await locks.lock(names ?? name, { ...times, shared, permits, limit, strict, session, signal: cancel.signal }),
-    );
+    const options = { ...times, shared, permits, limit, strict, schedule, session, signal: cancel.signal };
+    store(await locks.lock(names ?? name, options));
   },
   campaign: async ({ name, ttl_ms, value }) => store(await locks.campaign(name, { ttlMs: ttl_ms, value })),
   crowd({ count, locks: names, ttl_ms, wait_ms }) {
@@ -46,8 +45,8 @@ const commands = {
     await Promise.allSettled(Array.from({ length: count }, hold));
     emit("burst");
   },
-  work: ({ name, ttl_ms, wait_ms, once_ms, deaf }) =>
-    locks.withLock(name, { ttlMs: ttl_ms, waitMs: wait_ms, everyMs: once_ms }, async (granted) => {
+  work: ({ name, ttl_ms, wait_ms, once_ms, schedule, deaf }) =>
+    locks.withLock(name, { ttlMs: ttl_ms, waitMs: wait_ms, everyMs: once_ms, schedule }, async (granted) => {
       if (deaf) emit("acquired", { fence: granted.fence });
       else store(granted);
       const done = await new Promise((resolve) => {

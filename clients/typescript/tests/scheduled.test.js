@@ -7,6 +7,33 @@ import { connect, eventually, HOUR, outlive, startCluster } from "./support.js";
 
 const MINUTE = 60_000;
 const hourly = { everyMs: HOUR };
+// The periods of this schedule are so long that a test stays within one.
+const yearly = { schedule: "0 4 1 1 * Europe/Berlin" };
+
+test("a job with a schedule", async (t) => {
+  const { endpoints, stop } = await startCluster({ size: 1 });
+  t.after(stop);
+  const locks = connect(t, { endpoints });
+
+  await t.test("runs until a run succeeds", async () => {
+    const job = locks.once("job", yearly, (_, work) => work());
+    await assert.rejects(job(assert.fail), assert.AssertionError);
+    assert.deepEqual([await job(() => "ran"), await job(assert.fail)], ["ran", undefined]);
+  });
+
+  await t.test("is completed by the process that adopts its hold", async () => {
+    const adopted = await locks.adopt((await locks.lock("passed", yearly)).detach());
+    await adopted.release({ done: true });
+    await assert.rejects(locks.lock("passed", yearly), { code: "already_done" });
+  });
+
+  await t.test("fails with the node's advice if the schedule is invalid", async () => {
+    for (const schedule of ["0 4 * * *", "0 4 * * * Europe/Atlantis", "CRON_TZ=Europe/Berlin 0 4 * * *"]) {
+      const job = locks.once("invalid", { schedule }, assert.fail);
+      await assert.rejects(job(), { code: "invalid_argument", message: /time zone/ });
+    }
+  });
+});
 
 test("a take-over keeps the period of the first holder, and events report which hold was done", async (t) => {
   const { endpoints, stop } = await startCluster({ size: 1 });
@@ -32,6 +59,13 @@ test("the fake", async (t) => {
       t.after(() => locks.close());
       return body(locks, (options) => locks.once("job", { ...hourly, ...options }, () => "ran")());
     });
+
+  await it("treats any schedule as a minute", async (locks) => {
+    const job = locks.once("job", yearly, () => "ran");
+    assert.deepEqual([await job(), await job()], ["ran", undefined]);
+    locks.advance(MINUTE);
+    assert.equal(await job(), "ran");
+  });
 
   await it("does not wait for a crashed holder", async (locks, run) => {
     (await locks.lock("job", hourly)).detach();

@@ -1,7 +1,7 @@
 /** Validates what the caller wants to acquire: locks, a leadership or a session. */
 
 import type { Fields } from "../http/wire.js";
-import { checkKeys, checkName, copyJson, DAY_MS, inRange } from "../model/arguments.js";
+import { checkKeys, checkName, checkSchedule, copyJson, DAY_MS, inRange } from "../model/arguments.js";
 import type { Problem } from "../model/errors.js";
 import type { CampaignOptions, LockOptions, Names, Share } from "../model/options.js";
 import { schedulePeriod } from "../time/clock.js";
@@ -13,7 +13,7 @@ const SHARE = ["shared", "limit", "permits"];
 const LEASE = ["ttlMs", "owner", "signal"];
 const HOLD = [...LEASE, "waitMs", "session", "delayMs", "minHoldMs", "maxHoldMs", "everyMs", "strict", "forwardSignal"];
 const OPTIONS = {
-  lock: [...HOLD, ...SHARE, "anyLimit", "metadata"],
+  lock: [...HOLD, ...SHARE, "anyLimit", "metadata", "schedule"],
   many: [...LEASE, ...SHARE, "anyLimit", "waitMs", "forwardSignal"],
   election: [...HOLD, "value"],
   session: LEASE,
@@ -64,6 +64,9 @@ export function parseTarget(
   const span = (field: keyof LockOptions, least: number, most: number) =>
     options[field] === undefined ? undefined : inRange(field, options[field], least, most);
   const everyMs = span("everyMs", 1, 366 * DAY_MS);
+  const schedule = options.schedule === undefined ? undefined : checkSchedule(options.schedule);
+  if (schedule && everyMs) throw new TypeError("set either schedule or everyMs, not both");
+  if (schedule && options.strict) throw new TypeError("strict only applies to everyMs; do not set it with a schedule");
   if (options.strict && !everyMs) throw new TypeError("strict needs an interval; set everyMs too");
   const fields = {
     ttl_ms: options.session ? undefined : (span("ttlMs", 100, DAY_MS) ?? TTL_DEFAULT_MS),
@@ -71,6 +74,7 @@ export function parseTarget(
     min_hold_ms: span("minHoldMs", 0, DAY_MS),
     max_hold_ms: span("maxHoldMs", 100, 366 * DAY_MS),
     once: everyMs && { period_ms: options.strict ? everyMs : schedulePeriod(everyMs) },
+    schedule,
     metadata: copyJson("metadata", options.metadata),
     value: copyJson("value", options.value),
   };
@@ -80,6 +84,11 @@ export function parseTarget(
     .filter((it) => it.anyLimit ?? options.anyLimit)
     .map((it) => it.name);
   return { kind, claims, fields, waitMs, anyLimit };
+}
+
+/** Whether the hold is the run of a job. */
+export function isRun({ fields }: Target): boolean {
+  return fields.schedule !== undefined || fields.once !== undefined;
 }
 
 /** Returns the target with the limit that a `limit_conflict` reports, or undefined if the caller does not accept it. */

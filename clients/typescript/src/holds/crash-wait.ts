@@ -6,7 +6,7 @@
 
 import { type Cluster, Retries } from "../calls/cluster.js";
 import { getLock } from "../calls/queries.js";
-import type { Target } from "../calls/target.js";
+import { isRun, type Target } from "../calls/target.js";
 import type { Failure, Purpose } from "../http/wire.js";
 import { LockBusyError } from "../model/errors.js";
 import type { LockOptions } from "../model/options.js";
@@ -26,7 +26,7 @@ const PAUSE_MAX_MS = 2000;
 export async function acquireAfterCrash(registry: Registry, wanted: Target, options: LockOptions): Promise<Lease> {
   const { cluster } = registry;
   const { session } = options;
-  if (!options.everyMs || options.minHoldMs || cluster.transport.isFake) return registry.acquire(wanted, options);
+  if (!isRun(wanted) || options.minHoldMs || cluster.transport.isFake) return registry.acquire(wanted, options);
   // No response includes a holder's lock-delay, but the holder runs the same job with the same options.
   const endsSoon = (leaseMs: number) => isShortEnough(leaseMs + (options.delayMs ?? 0));
   const target = { ...wanted, renewsEarly: !session && endsSoon(Number(wanted.fields.ttl_ms)) };

@@ -6,7 +6,8 @@ import type { Target } from "../calls/target.js";
 const PREFIX = "hft1_";
 
 export function writeTicket({ target: { kind, claims, fields }, token }: Requests): string {
-  const target: Target = { kind, claims, fields: { owner: fields.owner, once: fields.once }, waitMs: 0 };
+  const { owner, once, schedule } = fields;
+  const target: Target = { kind, claims, fields: { owner, once, schedule }, waitMs: 0 };
   return PREFIX + Buffer.from(JSON.stringify({ target, token })).toString("base64url");
 }
 

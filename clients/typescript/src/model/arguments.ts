@@ -34,6 +34,14 @@ export function checkName(name: unknown): string {
   return name;
 }
 
+/** Only the cluster parses a schedule. */
+export function checkSchedule(schedule: unknown): string {
+  if (typeof schedule === "string" && schedule !== "") return schedule;
+  throw new TypeError(
+    `schedule must be a cron expression and a time zone, such as "0 4 * * * Europe/Berlin", not ${inspect(schedule)}`,
+  );
+}
+
 /** The body of a generator would run after the release. */
 export function checkJob(job: unknown): void {
   if (typeof job !== "function" || Object.prototype.toString.call(job).includes("Generator")) {

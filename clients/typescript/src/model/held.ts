@@ -36,7 +36,7 @@ export interface Grant {
 /** A hold of one lock or of several. `name`, `fence` and `slots` are those of the first. */
 export interface Held extends Renewing, Grant {
   readonly grants: readonly Grant[];
-  /** `done` completes a run that was acquired with `everyMs`. */
+  /** `done` completes a run that was acquired with `schedule` or `everyMs`. */
   release(options?: { done?: boolean }): Promise<void>;
   /** Stops renewing and returns a secret ticket. Pass it to `Client.adopt` in any process before the lease expires. */
   detach(): string;

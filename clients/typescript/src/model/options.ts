@@ -55,7 +55,8 @@ export interface SessionOptions extends CallOptions {
 export interface HoldOptions extends SessionOptions {
   /**
    * How long to wait in the queue. 0 tries once, `Infinity` has no limit. Default: 0, in an election `Infinity`. With
-   * `everyMs`, the default is to wait for a crashed holder, as `Client.once` describes. `tryLock` always defaults to 0.
+   * `schedule` or `everyMs`, the default is to wait for a crashed holder, as `Client.once` describes. `tryLock` always
+   * defaults to 0.
    */
   waitMs?: number | undefined;
   /** Uses this session's lease instead of `ttlMs`. */
@@ -66,7 +67,7 @@ export interface HoldOptions extends SessionOptions {
   minHoldMs?: number | undefined;
   /** The hold is lost after this long. */
   maxHoldMs?: number | undefined;
-  /** The interval of a schedule. After a completed run, attempts in the same interval get `AlreadyDoneError`. */
+  /** A job's interval. After a completed run, attempts in the same interval get `AlreadyDoneError`. */
   everyMs?: number | undefined;
   /** Disables the jitter tolerance of `everyMs`. Use it when callers share no schedule, as with `setInterval`. */
   strict?: boolean | undefined;
@@ -89,11 +90,17 @@ export interface Share {
 export interface LockOptions extends HoldOptions, Share {
   /** Public JSON of at most 1024 bytes. */
   metadata?: Metadata | undefined;
+  /**
+   * A job's cron expression and time zone, such as `"0 4 * * * Europe/Berlin"`, instead of `everyMs`. After a completed
+   * run, attempts in the same period get `AlreadyDoneError`. Only the cluster parses the schedule, so a mistake causes a
+   * `RefusedError` at the first call.
+   */
+  schedule?: string | undefined;
 }
 
 /**
  * One lock, or up to 64 locks that are acquired atomically. A call for several locks does not accept `session`,
- * `metadata`, `delayMs`, `everyMs`, `minHoldMs` or `maxHoldMs`.
+ * `metadata`, `delayMs`, `schedule`, `everyMs`, `minHoldMs` or `maxHoldMs`.
  */
 export type Names = string | readonly (string | ({ name: string } & Share))[];
 

@@ -55,7 +55,7 @@ export interface LockEvent {
   readonly slots: readonly number[];
   readonly waitedMs?: number;
   readonly heldMs?: number;
-  /** When a hold with `everyMs` ends: whether it completed its run. */
+  /** When a hold with `schedule` or `everyMs` ends: whether it completed its run. */
   readonly done?: boolean;
 }
 

@@ -40,7 +40,10 @@ export class FakeClient extends Client {
     for (const lease of leases) if (lease.granted.grants.some((it) => it.name === name)) lease.lose("forced");
   }
 
-  /** Advances time for `everyMs` intervals, minimum hold times and lock delays. Held locks stay held. */
+  /**
+   * Advances time for periods, minimum hold times and lock delays. Held locks stay held. Every `schedule` counts as an
+   * interval of a minute.
+   */
   advance(ms: number): void {
     transportOf(this).table.advance(ms);
   }

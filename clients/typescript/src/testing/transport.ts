@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import type { Claim } from "../calls/target.js";
 import { Failure, type Fields, type Reply, type Request, type Transport } from "../http/wire.js";
+import { schedulePeriod } from "../time/clock.js";
 import { wait } from "../time/wait.js";
 import { type Asked, type Hold, Table } from "./table.js";
 
@@ -11,6 +12,8 @@ import { type Asked, type Hold, Table } from "./table.js";
 const TTL_DEFAULT_MS = 30_000;
 /** How often a waiter looks whether a delay or a minimum hold is over. */
 const POLL_MS = 20;
+/** The fake cannot parse a cron schedule, and treats each as an interval of a minute. */
+const EVERY_MINUTE = { period_ms: schedulePeriod(60_000) };
 
 export class MemoryTransport implements Transport {
   readonly endpoints = [`memory:${randomUUID()}`];
@@ -52,7 +55,8 @@ export class MemoryTransport implements Transport {
       case "campaign": {
         const claims = (body.locks ?? [{ name, mode: body.mode, limit: body.limit, permits: body.permits }]) as Claim[];
         const metadata = body.metadata ?? body.value;
-        const asked = { ...body, claims, metadata, arrivedAt: table.now() } as unknown as Asked;
+        const period = body.schedule ? EVERY_MINUTE : body.once;
+        const asked = { ...body, claims, metadata, once: period, arrivedAt: table.now() } as unknown as Asked;
         return this.#acquire(asked, Number(body.wait_ms), signal);
       }
       case "renew":

@@ -34,6 +34,6 @@ console.log((await locks.get("scopes")).holders.length);
 export function misuse(): void {
   // @ts-expect-error: durations name their unit.
   void locks.lock("scopes", { ttl: 60 });
-  // @ts-expect-error: a job needs its interval.
+  // @ts-expect-error: a job needs its schedule or interval.
   locks.once("scopes", {}, () => {});
 }

@@ -11,6 +11,7 @@ import { Client, nodeCronCoordinator } from "holdfast-client";
 import cron from "node-cron";
 
 const EVERY_SECOND = "* * * * * *";
+const ZONE = "Europe/Berlin";
 const locks = new Client();
 
 async function work(fields) {
@@ -21,7 +22,9 @@ async function work(fields) {
 }
 
 const job = (scheduler) =>
-  locks.once(scheduler, { everyMs: 1000, ttlMs: 8000 }, ({ fence }) => work({ scheduler, fence }));
+  locks.once(scheduler, { schedule: `${EVERY_SECOND} ${ZONE}`, ttlMs: 8000 }, ({ fence }) =>
+    work({ scheduler, fence }),
+  );
 
 class Reports {
   report = job("nest");
@@ -32,12 +35,13 @@ class Reports {
 }
 class App {}
 // JavaScript has no syntax for NestJS's decorators.
-NestCron(EVERY_SECOND)(Reports.prototype, "tick", Object.getOwnPropertyDescriptor(Reports.prototype, "tick"));
+const tick = Object.getOwnPropertyDescriptor(Reports.prototype, "tick");
+NestCron(EVERY_SECOND, { timeZone: ZONE })(Reports.prototype, "tick", tick);
 Module({ imports: [ScheduleModule.forRoot()], providers: [Reports] })(App);
 await NestFactory.createApplicationContext(App, { logger: ["error"] });
 
-new Cron(EVERY_SECOND, { catch: console.error }, job("croner"));
-cron.schedule(EVERY_SECOND, job("node-cron"));
+new Cron(EVERY_SECOND, { timezone: ZONE, catch: console.error }, job("croner"));
+cron.schedule(EVERY_SECOND, job("node-cron"), { timezone: ZONE });
 cron.schedule(EVERY_SECOND, ({ date }) => work({ scheduler: "coordinator", tick: date }), {
   name: "report",
   distributed: true,

@@ -6,7 +6,7 @@ export class Reports implements OnModuleDestroy {
   constructor(private readonly locks: Client) {}
 
   nightly(): Promise<string | undefined> {
-    return this.locks.once("nightly", { everyMs: 86_400_000 }, () => "made")();
+    return this.locks.once("nightly", { schedule: "0 4 * * * Europe/Berlin" }, () => "made")();
   }
 
   onModuleDestroy(): Promise<void> {
