@@ -54,9 +54,9 @@ def test_the_fair_lock_recovers_from_thousands_of_dead_waiters(nodes, keep, name
 
 
 def test_with_more_dead_waiters_the_error_names_the_keys_to_delete(nodes, keep, name):
-    keys = leave_dead_waiters(nodes[0], name, 9_000)
+    keys = [*leave_dead_waiters(nodes[0], name, 9_000), f"redisson_lock_alive:{{{name}}}"]
     lock = keep(Java("redisson/fair", Settings([nodes[1]], name)))
-    with pytest.raises(redis.RedisError, match=re.escape("delete the keys '{}' and '{}'".format(*keys))):
+    with pytest.raises(redis.RedisError, match=re.escape("delete the keys '{}', '{}' and '{}'".format(*keys))):
         lock.take()
     assert nodes[2].ask("LLEN", keys[0]) == 9_000
     nodes[2].ask("DEL", *keys)
