@@ -25,6 +25,8 @@ PATIENCE = 60
 HOUR = 3600
 # A lease that tests wait out in real time.
 SHORT = 4
+# A schedule whose period does not end during a test.
+LEAP_DAY = "0 4 29 2 * Europe/Berlin"
 
 
 def eventually(condition):

@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 
 import holdfast
-from support import BINARY, HOUR, PATIENCE, SHORT, eventually
+from support import BINARY, HOUR, LEAP_DAY, PATIENCE, SHORT, eventually
 from virtual import VirtualClient, agree, refuse, serve
 
 RATE_LIMITED = {"status": 429, "json": {"code": "rate_limited", "retry_after_ms": 500}}
@@ -281,14 +281,14 @@ def test_an_interrupt_ends_the_wait(python, call):
     assert waiter.wait(PATIENCE / 2) == -signal.SIGINT
 
 
-@pytest.mark.parametrize("is_async", [False, True])
-def test_the_retry_of_a_crashed_job_runs(python, locks, name, is_async):
+@pytest.mark.parametrize(("is_async", "every"), [(False, "1h"), (True, "1h"), (False, LEAP_DAY)])
+def test_the_retry_of_a_crashed_job_runs(python, locks, name, is_async, every):
     async def async_job():
         return "ran"
 
-    crashed = python(f"locks.once(name, every='1h', ttl={SHORT}, owner='host')(os._exit)(3)")
+    crashed = python(f"locks.once(name, every={every!r}, ttl={SHORT}, owner='host')(os._exit)(3)")
     assert crashed.wait() == 3
-    once = locks.once(name, every="1h", owner="host")
+    once = locks.once(name, every=every, owner="host")
     assert (asyncio.run(once(async_job)()) if is_async else once(lambda: "ran")()) == "ran"
 
 

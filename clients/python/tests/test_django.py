@@ -15,7 +15,7 @@ from django.urls import path
 
 import holdfast
 from holdfast.django import LockedCommandMixin, locks
-from support import PATIENCE, eventually
+from support import LEAP_DAY, PATIENCE, eventually
 
 settings.configure(
     INSTALLED_APPS=["holdfast.django"],
@@ -90,9 +90,10 @@ def test_a_busy_command_names_the_holder_and_exits_with_75(capsys):
     assert "held by 'bob'" in capsys.readouterr().err
 
 
-def test_a_scheduled_command_is_repeated_after_a_loss_and_skipped_after_a_success(name, capsys):
+@pytest.mark.parametrize("every", [LEAP_DAY, "24h"])
+def test_a_scheduled_command_is_repeated_after_a_loss_and_skipped_after_a_success(name, capsys, every):
     command = Command()
-    command.lock_name, command.lock_every = name, "24h"
+    command.lock_name, command.lock_every = name, every
     with pytest.raises(CommandError) as lost:
         call_command(command, "--lose")
     assert lost.value.returncode == 76

@@ -7,7 +7,7 @@ import holdfast
 locks = holdfast.Client()
 
 
-@locks.once("job", every="1h")
+@locks.once("job", every="0 4 * * * Europe/Berlin")
 def job(number: int) -> str:
     with locks.lock("db", ttl=60, wait=None) as held:
         return str(assert_type(held, holdfast.Held))

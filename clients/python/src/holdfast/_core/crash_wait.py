@@ -1,6 +1,6 @@
 """Finds out whether the holder of a scheduled job is alive, before a call skips that job.
 
-A scheduler's retry of a crashed job finds the lock held by the dead process. A call with an interval and the default
+A scheduler's retry of a crashed job finds the lock held by the dead process. A call with `once` and the default
 wait therefore reads the lock until the holder has renewed its lease, which proves that it is alive, or is gone. The
 call never decides by its own clock, because a lease stands still during an outage. It does not join the queue either,
 so it has nothing to release if it is cancelled.

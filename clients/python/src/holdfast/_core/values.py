@@ -29,12 +29,16 @@ def seconds(field: str, duration: Duration, least: float = 0, most: float = math
     return value
 
 
+def is_duration(text: str) -> bool:
+    return bool(re.fullmatch(f"{_NUMBER}|(?:{_PART})+", text.strip()))
+
+
 def _parse_duration(field: str, duration: str) -> float:
     text = duration.strip()
+    if not is_duration(text):
+        raise ValueError(f"{field} must look like '90s' or '1h30m' (units: ms, s, m, h, d, w), not {duration!r}")
     if re.fullmatch(_NUMBER, text):
         return float(text)
-    if not re.fullmatch(f"(?:{_PART})+", text):
-        raise ValueError(f"{field} must look like '90s' or '1h30m' (units: ms, s, m, h, d, w), not {duration!r}")
     return sum(float(number) * _UNITS[unit] for number, unit in re.findall(_PART, text))
 
 
