@@ -19,6 +19,11 @@ assert holdfast.Unreachable in sync.autoretry_for
     assert program.wait() == 0
 
 
+def test_the_examples_of_the_packages_readme_run_as_they_are_written(start):
+    program = start(sys.executable, "-c", "\n".join(examples("clients/python/README.md")))
+    assert program.wait() == 0
+
+
 def test_the_example_of_the_readme_runs_as_it_is_written(start):
     [example] = examples("README.md")
     program = start(sys.executable, "-c", example)
