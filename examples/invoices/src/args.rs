@@ -21,7 +21,7 @@ pub struct Cli {
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run the job, or skip it if another instance holds the lock (both exit with 0)
+    /// Run the job, or skip it if another instance is running it or has completed it (both exit with 0)
     #[command(after_help = "\
 Exit status:
   0   the job ran or was skipped
@@ -59,6 +59,9 @@ pub struct RunArgs {
     /// Name of the lock [default: nightly-invoices:MONTH]
     #[arg(long, value_name = "NAME")]
     pub lock: Option<String>,
+    /// Cron's schedule and time zone, such as '0 4 * * * Europe/Berlin'. Skips the job if the current run is complete
+    #[arg(long, value_name = "SCHEDULE")]
+    pub schedule: Option<String>,
     /// Owner label that other clients see [default: invoices-PID]
     #[arg(long, value_name = "LABEL")]
     pub owner: Option<String>,
@@ -93,6 +96,7 @@ impl RunArgs {
         let month = self.month.unwrap_or_else(Month::current);
         Job {
             lock: self.lock.unwrap_or_else(|| format!("nightly-invoices:{month}")),
+            schedule: self.schedule,
             owner: self.owner.unwrap_or_else(|| format!("invoices-{}", std::process::id())),
             ttl: self.ttl,
             month,

@@ -23,6 +23,8 @@ pub const EXIT_LOST: u8 = 76;
 pub struct Job {
     /// The lock's name.
     pub lock: String,
+    /// The cron schedule and time zone. Without a schedule, the lock only keeps runs from overlapping.
+    pub schedule: Option<String>,
     /// The owner label that other clients see.
     pub owner: String,
     /// The TTL of the lease.
@@ -71,19 +73,26 @@ impl JobError {
     }
 }
 
-/// Runs the job if the lock is free, and skips the run if it is held. Requires a multi-threaded runtime.
+/// Runs the job, unless the lock is held or the scheduled run is complete. Requires a multi-threaded runtime.
 ///
 /// The guard renews the lease in the background, three times per TTL.
 ///
 /// # Errors
-/// See [`JobError`]. Finding the lock held by another instance is not an error.
+/// See [`JobError`]. Skipping the job is not an error.
 pub async fn run_once(client: &Client, job: &Job) -> Result<(), JobError> {
-    // Do not wait for the lock: if it is held, another instance is already doing the work.
-    let request = client.lock(&job.lock).owner(&job.owner).ttl(job.ttl);
+    // Set no wait: if the lock is held, another instance is already doing the work.
+    let mut request = client.lock(&job.lock).owner(&job.owner).ttl(job.ttl);
+    if let Some(schedule) = &job.schedule {
+        request = request.schedule(schedule);
+    }
     let mut guard = match request.acquire().await {
         Ok(guard) => guard,
         Err(AcquireError::Busy { holder, .. }) => {
             Report::Skips { lock: &job.lock, holder: holder.as_ref() }.print();
+            return Ok(());
+        }
+        Err(AcquireError::AlreadyDone(run)) => {
+            Report::AlreadyDone(&run).print();
             return Ok(());
         }
         Err(error) => return Err(JobError::NotTaken(error)),
@@ -91,11 +100,11 @@ pub async fn run_once(client: &Client, job: &Job) -> Result<(), JobError> {
     Report::Holds { lock: &job.lock, fence: guard.fence(), ttl: guard.ttl() }.print();
     let worked = block_in_place(|| work(client, &guard, job));
     // The release includes our token, so it cannot free a lock that another instance now holds.
-    let released = guard.release().await;
+    let released = if worked.is_ok() { guard.release_done().await } else { guard.release().await };
     let (new, already) = worked?;
     Report::Ran { new, already }.print();
     if let Err(error) = released {
-        // A failed release is harmless: all writes are committed.
+        // A failed release is harmless: all writes are committed, and a second run would not repeat them.
         Report::NotReleased(&error).print();
     }
     Ok(())

@@ -5,8 +5,8 @@
 use std::fmt;
 use std::time::Duration;
 
-use holdfast_client::ReleaseError;
 use holdfast_client::api::HeldBy;
+use holdfast_client::{AlreadyDone, ReleaseError};
 
 use crate::store::{Invoice, Written};
 
@@ -40,6 +40,8 @@ pub enum Report<'a> {
         /// The current holder, if the cluster reported it.
         holder: Option<&'a HeldBy>,
     },
+    /// Another instance has completed the scheduled run.
+    AlreadyDone(&'a AlreadyDone),
     /// The instance has checked its lease and is about to pause.
     Pauses {
         /// Whose invoice comes next.
@@ -90,6 +92,7 @@ impl fmt::Display for Report<'_> {
                 write!(f, "{SKIPS} this run: {lock} is held by {owner} with fence {fence}")
             }
             Self::Skips { lock, holder: None } => write!(f, "{SKIPS} this run: {lock} is held"),
+            Self::AlreadyDone(run) => write!(f, "{SKIPS} this run: {} has already completed it", run.owner),
             Self::Pauses { customer, left } => write!(
                 f,
                 "{PAUSES} just before the write for customer {customer}, with {:.2} s left on the lease",

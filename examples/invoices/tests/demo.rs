@@ -53,11 +53,19 @@ fn a_demo_without_its_cluster_fails_and_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_of_the_readme_succeeds() -> Result<(), DemoError> {
+async fn the_command_of_the_readme_runs_the_job_once() -> Result<(), DemoError> {
     let mut harness = Harness::open()?;
     let cluster = Cluster::start(&mut harness).await?;
-    let readme = include_str!("../README.md").replace("--work 2s", "--work 0s");
-    let mut worker = cluster.start_from_readme(&mut harness, env!("CARGO_BIN_EXE_invoices"), &readme)?;
-    assert!(harness.end(&mut worker).await?.success());
+    let readme = include_str!("../README.md").replace("\\\n", " ").replace("--work 2s", "--work 0s");
+    let line = readme.lines().find_map(|line| line.strip_prefix("invoices ")).unwrap();
+    let shown = line.split(' ').find(|word| word.starts_with("http://")).unwrap();
+    let script = format!("exec \"$0\" {}", line.replace(shown, &cluster.endpoints().join(",")));
+    for (name, printed) in [("first", "finished"), ("late", "skipping")] {
+        let mut command = Command::new("sh");
+        command.args(["-c", &script, env!("CARGO_BIN_EXE_invoices")]).current_dir(harness.directory());
+        let mut worker = harness.start(name, command)?;
+        harness.line(&worker, printed).await?;
+        assert!(harness.end(&mut worker).await?.success());
+    }
     cluster.close(&mut harness).await
 }
