@@ -164,7 +164,7 @@ fn connect() -> Outcome<()> {
 
 #[rustfmt::skip]
 async fn once(client: &Client) -> Outcome<()> {
-    let daily = client.lock("reports/daily").once(Duration::from_secs(24 * 60 * 60));
+    let daily = client.lock("reports/daily").schedule("0 4 * * * Europe/Berlin");
     match daily.run(|hold| write_report(hold.fence())).await {
         Err(RunError::Acquire(AcquireError::Busy { .. } | AcquireError::AlreadyDone(_))) => println!("skipped"),
         result => result??,
