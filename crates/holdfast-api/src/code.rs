@@ -304,20 +304,6 @@ impl ErrorCode {
             | Self::UpgradePending => true,
         }
     }
-
-    /// Whether a retry of the same request may succeed.
-    pub fn is_worth_repeating(self) -> bool {
-        matches!(
-            self,
-            Self::NoLeader
-                | Self::UnknownOutcome
-                | Self::NoSpace
-                | Self::QueueFull
-                | Self::ChangeInProgress
-                | Self::BackupInProgress
-                | Self::RateLimited
-        )
-    }
 }
 
 #[cfg(test)]
