@@ -20,6 +20,7 @@ mod locks;
 mod machines;
 mod memory_budget;
 mod mixed_versions;
+mod read_ahead;
 mod reads;
 mod recovered;
 mod slow_disks;
