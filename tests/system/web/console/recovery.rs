@@ -75,7 +75,7 @@ async fn open(url: String) -> Browser {
 async fn assert_follows_the_survivor(page: &Browser) {
     page.shows("header", &["1 of 1 reachable", "live"]).await;
     let problems = page.text("#problems").await;
-    assert!(!problems.contains("Another cluster") && !problems.contains("start node"), "{problems}");
+    assert!(!problems.contains("old nodes") && !problems.contains("start node"), "{problems}");
     page.assert_no_errors().await;
 }
 
@@ -94,6 +94,15 @@ async fn after_a_recovery_the_console_follows_the_survivor_or_links_to_it() {
     assert_follows_the_survivor(&survivor).await;
     assert_follows_the_survivor(&balanced).await;
     site.assert_points_to_the_survivor(&lost).await;
+
+    // An old node is started by mistake, and then the survivor is restarted.
+    site.start_node(1);
+    site.cluster.node(2).kill();
+    survivor.shows("#problems", &[&site.node_url(1), "reports no leader", "keep the old nodes down"]).await;
+    assert_eq!(survivor.count("#problems a").await, 0);
+    assert!(!survivor.text("#problems").await.contains("open the console"));
+    site.start_survivor().await;
+    assert_follows_the_survivor(&survivor).await;
 }
 
 #[tokio::test]
