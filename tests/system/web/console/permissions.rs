@@ -1,7 +1,7 @@
 //! The console on a cluster with TLS and an access policy.
 
 use bytes::Bytes;
-use holdfast_tests::{Cluster, PATIENCE, Setup};
+use holdfast_tests::{Cluster, PATIENCE, Setup, eventually};
 use holdfast_tls::{Authority, Subject, Validity};
 use hyper::Method;
 use serde_json::json;
@@ -117,7 +117,23 @@ async fn the_events_page_does_not_say_that_there_are_no_events_while_it_loads_th
 
     page.go("page=events").await;
     page.activate("#scopes [value='c/*']").await;
-    page.shows("#events", &["No lock events yet."]).await;
+    page.shows("#events", &["No lock events yet for c/*."]).await;
+    page.go("page=events&find=b/1").await;
+    page.shows("#events", &["No lock events were found for c/*."]).await;
+
+    // One script chooses a pattern and pauses, so that no event arrives in between.
+    page.value(
+        r#"['[value="b/*"]', '[data-action=pause]'].forEach(it => document.querySelector(it).click())"#,
+    )
+    .await;
+    let is_loading = "import('/ui/js/state.js').then(({ state }) => state.isLoadingEvents)";
+    eventually(PATIENCE, "the events are loaded", async || {
+        (page.value(is_loading).await == false).then_some(())
+    })
+    .await;
+    page.shows("#events", &["paused before any lock events arrived"]).await;
+    page.activate("[data-action=pause]").await;
+    page.shows("#events", &["acquired b/1"]).await;
     page.assert_no_errors().await;
 }
 

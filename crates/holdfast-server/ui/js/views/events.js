@@ -21,9 +21,18 @@ export const eventChoicesView = () => [
 
 export const allEvents = () => [...state.events, ...state.clusterEvents];
 
+/** Says why the list has no lock events. The console knows only those of one pattern, up to a pause. */
+function emptyWords() {
+  const { isLoadingEvents, lookBack, paused, scope } = state;
+  if (paused) return 'The list was paused before any lock events arrived.';
+  if (isLoadingEvents) return 'Loading…';
+  const pattern = scope !== '*' && t` for ${foreign(scope)}`;
+  return isNarrowed() || lookBack ? t`No lock events were found${pattern}.` : t`No lock events yet${pattern}.`;
+}
+
 /** Says which lock events the list leaves out. `events` are those that it shows. */
 function gapLines(events) {
-  const { failure, isLoadingEvents, isStreaming, lookBack } = state;
+  const { failure, isStreaming, lookBack } = state;
   const why = hasNoLeader() ? 'the node has no leader' : 'the console is not connected';
   const outage = failure && !isLive() && h('p.warn', `Events cannot be read while ${why}, so some may be missing.`);
   if (!isStreaming && state.seq === null) return outage || quiet('Loading…');
@@ -33,10 +42,9 @@ function gapLines(events) {
     lookBack &&
     t`The console looked only at the cluster's last ${number(lookBack.events)} events${since}, and at those that followed.`;
   const older = t`${h('code', 'holdfast watch --since 0')} lists all that the cluster still has.`;
-  const none = isNarrowed() || lookBack ? 'No lock events were found.' : 'No lock events yet.';
   return [
     outage,
-    !outage && !events.some((event) => event.name) && quiet(isLoadingEvents ? 'Loading…' : none),
+    !outage && !events.some((event) => event.name) && quiet(emptyWords()),
     events.length >= EVENTS_MAX
       ? quiet(t`Only the newest ${EVENTS_MAX} are shown. ${older}`)
       : lookBack && quiet(extent, ' ', older),
