@@ -110,7 +110,8 @@ export function optionWords(attempt, age) {
     slotWords(attempt),
     attempt.session && t`in ${sessionLink(attempt.session)}`,
     attempt.together_count && t`together with ${otherLocks(attempt)}`,
-    attempt.period_ms && `runs once per ${exactSpan(attempt.period_ms)}`,
+    // With a cron schedule, `period_ms` is only the time that was left in the period.
+    attempt.period_ms && 'runs once per period',
     attempt.delay_ms && `delay of ${exactSpan(attempt.delay_ms)} after a loss`,
     attempt.min_hold_ms && `minimum hold ${exactSpan(attempt.min_hold_ms)}`,
     attempt.max_left_ms && `maximum hold ends in ${span(attempt.max_left_ms - age)}`,
