@@ -5,7 +5,7 @@
 //
 // A new module also needs a line in the table of src/routes/console.rs.
 
-import { ACTIONS, followLink, search, submitEnding, submitKey, submitSearch } from './js/actions.js';
+import { ACTIONS, cancelTyping, followLink, searchSoon, submitEnding, submitKey, submitSearch } from './js/actions.js';
 import { followCluster, noteBlocked, reconnect } from './js/connection.js';
 import { byId } from './js/dom.js';
 import { readAddress } from './js/links.js';
@@ -14,8 +14,11 @@ import { state } from './js/state.js';
 import { prepareCharts } from './js/views/charts.js';
 import { renderEnding } from './js/views/end_form.js';
 
+const controlOf = (event) => event.target.closest('[data-action], a');
+
 function handleClick(event) {
-  const target = event.target.closest('[data-action], a');
+  const target = controlOf(event);
+  if (target) cancelTyping();
   if (target?.dataset.action) {
     ACTIONS[target.dataset.action](target.value);
     render();
@@ -31,29 +34,20 @@ function handleKey(event) {
 }
 
 function start() {
-  let typing;
-  const forms = {
-    'sign-in': submitKey,
-    'end-form': submitEnding,
-    search() {
-      clearTimeout(typing);
-      if (byId('find').value) submitSearch();
-    },
-  };
+  const forms = { 'sign-in': submitKey, 'end-form': submitEnding, search: submitSearch };
   document.addEventListener('submit', (event) => {
     event.preventDefault();
     forms[event.target.id]();
   });
 
-  byId('find').addEventListener('input', () => {
-    clearTimeout(typing);
-    typing = setTimeout(search, 250);
-  });
+  byId('find').addEventListener('input', searchSoon);
   byId('end-form').addEventListener('input', renderEnding);
   byId('end-cancel').addEventListener('click', () => byId('end').close());
   byId('end').addEventListener('cancel', (event) => state.ending?.isSending && event.preventDefault());
   byId('end').addEventListener('close', () => byId('end').open || Object.assign(state, { ending: null }));
   document.addEventListener('securitypolicyviolation', noteBlocked);
+  // A search that starts while the mouse button is down would remove the row under it.
+  document.addEventListener('mousedown', (event) => controlOf(event) && cancelTyping());
   document.addEventListener('click', handleClick);
   document.addEventListener('keydown', handleKey);
   document.addEventListener('visibilitychange', reconnect);

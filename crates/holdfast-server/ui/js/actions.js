@@ -2,7 +2,7 @@
 
 import { Refusal, request } from './api.js';
 import { moveScope, reconnect, useKey } from './connection.js';
-import { byId, foreign, show } from './dom.js';
+import { byId, show } from './dom.js';
 import { ENDINGS } from './endings.js';
 import { address, readAddress } from './links.js';
 import { findExact, readSoon } from './reads.js';
@@ -15,11 +15,14 @@ import { allEvents } from './views/events.js';
 /** The target is fixed here. Later reads change the consequences that are shown, and never the fence. */
 function openEnding(kind, target) {
   state.ending = { kind, name: state.selected.lock, ...target, isSending: false, ended: { released: 0, left: 0 } };
-  byId('reason').value = '';
-  show('end-error');
+  const [dialog, reason] = [byId('end'), byId('reason')];
+  reason.value = '';
   renderEnding();
-  byId('end').showModal();
-  byId('reason').focus();
+  dialog.showModal();
+  dialog.scrollTop = 0;
+  // The warnings must stay in view. A browser scrolls to the focus, and does so again when a touch keyboard opens.
+  const isInView = reason.getBoundingClientRect().bottom <= dialog.getBoundingClientRect().bottom;
+  (isInView && !matchMedia('(pointer: coarse)').matches ? reason : byId('end-title')).focus();
 }
 
 /** Repeats the request until no holds remain, and adds up the counts in `ending.ended`, which outlasts a failure. */
@@ -41,8 +44,8 @@ async function end(ending, call) {
     ending.isUncounted ||= !isKnown;
     const { released, left } = ending.ended;
     const progress = released + left > 0 && `${holdsAndWaits(released, left)} ended before a request failed.`;
-    const why = isKnown ? error.message : 'The request was not confirmed, but may have been applied. You can retry it.';
-    return { tone: 'warn', text: progress ? `${progress} ${why}` : why };
+    const why = isKnown ? error.message : 'The request was not confirmed, but may have been applied.';
+    return { tone: 'warn', text: progress ? `${progress} ${why}` : why, isUnconfirmed: !isKnown };
   }
 }
 
@@ -50,14 +53,15 @@ async function end(ending, call) {
 export async function submitEnding() {
   const { ending, key } = state;
   const call = endingCall();
-  show('end-error', !call.body.reason && 'Enter a reason.');
-  if (!call.body.reason || ending.isSending) return;
-  ending.isSending = true;
+  if (ending.isSending) return;
+  ending.error = call.body.reason ? null : { text: 'Enter a reason.' };
+  ending.isSending = !ending.error;
   render();
+  if (ending.error) return;
   const outcome = await end(ending, call);
   ending.isSending = false;
   if (state.ending === ending && outcome.tone !== 'good') {
-    show('end-error', foreign(outcome.text));
+    ending.error = outcome;
   } else if (state.key === key) {
     if (state.ending === ending) {
       byId('end').close();
@@ -78,6 +82,27 @@ export function submitKey() {
   if (isKey) useKey(key);
 }
 
+/** How long the search waits for more typing. */
+const TYPING_MS = 250;
+let typing;
+
+export function searchSoon() {
+  clearTimeout(typing);
+  typing = setTimeout(search, TYPING_MS);
+}
+
+/** Drops the text that has not been searched for yet, so that its search cannot undo what the user does next. */
+export function cancelTyping() {
+  clearTimeout(typing);
+  byId('find').value = state.find;
+}
+
+/** The text in the search field. A name can have spaces around it, but never a tab, as one copied from a table has. */
+function typedText() {
+  const { value } = byId('find');
+  return /\p{Cc}/u.test(value) ? value.trim() : value;
+}
+
 /** Shows the page that the URL selects. */
 export function followLink() {
   const chosen = readAddress();
@@ -89,7 +114,7 @@ export function followLink() {
   if (changes('page', 'after') || chosen.selected) window.scrollTo(0, 0);
   Object.assign(state, chosen, { detail: null, outcome: null, ending: null });
   byId('end').close();
-  byId('find').value = state.find;
+  cancelTyping();
   if (moveScope(state.selected?.lock) || isOtherSearch) reconnect();
   readSoon();
   render();
@@ -105,13 +130,14 @@ function choose(choices, earlier = [], method = 'pushState') {
 /** Typing a search adds only one entry to the browser's history. */
 function showMatches(page, choices) {
   const method = state.find && page === state.page ? 'replaceState' : 'pushState';
-  choose({ ...choices, page, find: byId('find').value }, [], method);
+  choose({ ...choices, page, find: typedText() }, [], method);
 }
 
-export const search = () => showMatches(['overview', 'events'].includes(state.page) ? state.page : 'locks');
+const search = () => showMatches(['overview', 'events'].includes(state.page) ? state.page : 'locks');
 
 /** Shows all matches, and then opens the lock or the owner with exactly that name, unless the user has moved on. */
 export async function submitSearch() {
+  if (!typedText()) return state.find ? search() : cancelTyping();
   showMatches(state.page === 'events' ? 'events' : 'locks', { filter: '', prefix: '', holder: '' });
   const [{ find }, { hash }] = [state, location];
   // If this fails, the matches stay on the screen, and their own read reports the problem.

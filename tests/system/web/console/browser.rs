@@ -146,7 +146,11 @@ impl Browser {
     }
 
     pub(super) async fn set_width(&self, pixels: u32) {
-        let screen = json!({"width": pixels, "height": 740, "deviceScaleFactor": 1, "mobile": false});
+        self.set_size(pixels, 740).await;
+    }
+
+    pub(super) async fn set_size(&self, width: u32, height: u32) {
+        let screen = json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
         self.devtools("Emulation.setDeviceMetricsOverride", screen).await;
     }
 

@@ -13,6 +13,11 @@ const DELAY_WRITES: &str = "(send => {
     window.fetch = async (url, options) => (options.method === 'POST' && await delay, send(url, options));
 })(fetch)";
 
+/// Fails the page's writes without sending them, which to the page looks like a lost response.
+const LOSE_WRITES: &str = "(send => {
+    window.fetch = (url, options) => options.method === 'POST' ? Promise.reject(new TypeError()) : send(url, options);
+})(fetch)";
+
 #[tokio::test]
 async fn a_form_counts_the_waits_that_it_ends_and_always_reports_a_confirmed_request() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
@@ -48,7 +53,23 @@ async fn a_form_counts_the_waits_that_it_ends_and_always_reports_a_confirmed_req
     page.go("page=locks").await;
     page.value("proceed()").await;
     page.shows("#hints", &["You ended the hold with fence", "on a."]).await;
+
+    assert_a_retry_is_offered_only_until_the_hold_has_ended(&page, &client).await;
     page.assert_no_errors().await;
+}
+
+async fn assert_a_retry_is_offered_only_until_the_hold_has_ended(page: &Browser, client: &Client) {
+    let lost = attempt("lost", "job");
+    hold(client, &lost).await;
+    page.shows_lock("lost", &["End this hold"]).await;
+    page.activate(END_HOLD).await;
+    page.value(LOSE_WRITES).await;
+    page.write("hung").await;
+    page.press(ENTER).await;
+    page.shows("#end-error", &["may have been applied. You can retry it."]).await;
+    client.release(&lost).await.unwrap().ok();
+    page.shows("dialog", &["This has already ended", "may have been applied"]).await;
+    assert!(!page.text("dialog").await.contains("retry"));
 }
 
 async fn assert_newer_holds_are_not_counted(page: &Browser, client: &Client) {

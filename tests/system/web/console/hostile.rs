@@ -51,6 +51,7 @@ async fn hostile_names_cause_no_xss_and_can_be_force_released() {
         page.shows("#detail:focus", &[&shown, "Holder", &marked(owner), &marked(&metadata.to_string())])
             .await;
         page.activate(END_HOLD).await;
+        page.focus("#reason").await;
         page.write(text).await;
         assert!(!page.overflows().await, "{text}");
 

@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 use super::browser::{Browser, ENTER};
-use super::{LONG_MS, attempt, hold, hold_many, post, queue};
+use super::{END_HOLD, LONG_MS, attempt, hold, hold_many, post, queue};
 use crate::storage::backups::{back_up, json_output, restore_node};
 
 /// Types into the search field of a page.
@@ -35,6 +35,7 @@ async fn a_search_opens_an_exact_name_and_otherwise_shows_its_matches() {
         (" nightly ", "#list", "jobs/nightly-report"),
         (" jobs/nightly-report ", "#detail", "held by worker-7:1"),
         ("report", "#detail", "held by b"),
+        ("jobs/nightly-report\t", "#detail", "held by worker-7:1"),
         ("worker-7", "#detail", "worker-7 has 1 hold"),
         // The owner with this name must not hide the lock that contains it.
         ("jobs", "#list", "jobs/nightly-report"),
@@ -64,7 +65,37 @@ async fn a_search_opens_an_exact_name_and_otherwise_shows_its_matches() {
     page.shows("#list", &["No matching locks"]).await;
     page.activate("[data-action=showAll]").await;
     page.shows("#list", &["jobs/nightly-report", "my report"]).await;
+
+    assert_typing_does_not_undo_the_next_action(&page).await;
     page.assert_no_errors().await;
+}
+
+async fn assert_typing_does_not_undo_the_next_action(page: &Browser) {
+    let click = |selector| format!("document.querySelector('{selector}').click()");
+    let (list, row, lock) = ("page=locks&find=my", "#list a", "lock=my%20report");
+    let press_row =
+        "document.querySelector('#list a').dispatchEvent(new Event('mousedown', { bubbles: true }))";
+    for (start, control, text, action, end) in [
+        (list, row, "", "find.form.requestSubmit()".to_owned(), "page=locks"),
+        (list, row, "my r", press_row.to_owned(), list),
+        (list, row, "my r", click(row), lock),
+        (lock, END_HOLD, "my r", click(END_HOLD), lock),
+    ] {
+        page.go("page=cluster").await;
+        page.go(start).await;
+        page.focus(control).await;
+        // One script types and acts, so that the search cannot start in between. Its timer fires after that of the search.
+        let script = format!(
+            "(find => new Promise(done => {{
+                find.value = '{text}';
+                find.dispatchEvent(new Event('input'));
+                {action};
+                setTimeout(() => done(location.hash), 300);
+            }}))(document.querySelector('#find'))"
+        );
+        assert_eq!(page.value(&script).await, format!("#{end}"), "{action}");
+    }
+    assert_eq!(page.count("dialog[open]").await, 1);
 }
 
 #[tokio::test]

@@ -3,8 +3,8 @@
 use holdfast_tests::{Client, Cluster, Setup};
 use serde_json::json;
 
-use super::browser::{Browser, ENTER};
-use super::{LONG_MS, attempt, hold, hold_many, post, queue, stand_by};
+use super::browser::{Browser, ENTER, ESCAPE, TAB};
+use super::{END_HOLD, LONG_MS, attempt, hold, hold_many, post, queue, stand_by};
 use crate::observability::overview::typed;
 
 /// Asserts that every view ranks this lock first, and that none reports an all-clear.
@@ -146,7 +146,20 @@ async fn redis_locks_and_their_refusals_are_shown_like_native_locks() {
     page.press(ENTER).await;
     page.shows("#detail", &["You ended 2 holds"]).await;
     assert_eq!(rival.pipeline(&["SETNX eternal u", "SELECT 0", "SETNX job u"]).await, "[1, OK, 1]");
+    rival.ask("FLUSHALL").await.has("HOLDFAST");
+    assert_errors_are_listed_that_only_newer_nodes_count(&page).await;
     page.assert_no_errors().await;
+}
+
+/// Draws the Redis page with an older node before the real one.
+async fn assert_errors_are_listed_that_only_newer_nodes_count(page: &Browser) {
+    let draw = "async ({ redisView }) => {
+        const redis = await (await fetch('/v1/redis/overview')).json();
+        redis.nodes.unshift({ ...redis.nodes[0], id: 2, errors: { ERR: 0 } });
+        return redisView(redis).at(-1).textContent;
+    }";
+    let errors = page.value(&format!("import('/ui/js/views/redis.js').then({draw})")).await.to_string();
+    assert!(errors.contains("HOLDFAST") && errors.contains("rule of Holdfast"), "{errors}");
 }
 
 #[tokio::test]
@@ -172,6 +185,7 @@ async fn an_operator_ends_a_dead_hosts_holds_and_a_session_on_a_phone() {
     )
     .await;
     page.activate("[data-action=endOwner]").await;
+    page.focus("#reason").await;
     page.write("dead").await;
     page.shows(
         "dialog",
@@ -197,6 +211,7 @@ async fn an_operator_ends_a_dead_hosts_holds_and_a_session_on_a_phone() {
     page.activate("#detail a").await;
     page.shows("#detail", &["Session", "opened or renewed", "End this session"]).await;
     page.activate("[data-action=endSession]").await;
+    page.focus("#reason").await;
     page.write("hung").await;
     page.shows("dialog", &["1 hold and 0 waits will end", "holdfast session force-end"]).await;
     page.press(ENTER).await;
@@ -230,10 +245,35 @@ async fn the_dry_run_and_the_dialog_warn_about_a_live_process_on_the_same_host()
         &["1 hold was renewed and is not overdue: reports by web-1:11 (last renewed", "s ago)."],
     )
     .await;
+    assert_a_form_opens_at_its_warning_on_a_small_screen(&page).await;
     page.assert_no_errors().await;
 
     let preview = typed(client.url(), "force-release-all web-1 --reason dead --dry-run").await.ok();
     let row = |name| preview.lines().find(|line| line.starts_with(name)).unwrap();
     assert!(row("payouts").ends_with("not due yet") && row("reports").contains(" renewed "), "{preview}");
     assert!(preview.contains("1 hold was renewed and is not overdue"), "{preview}");
+}
+
+async fn assert_a_form_opens_at_its_warning_on_a_small_screen(page: &Browser) {
+    let start_is_in_view = "['#end-title', '#end-consequences li'].every(selector => {
+        const [part, dialog] = [selector, 'dialog'].map(it => document.querySelector(it).getBoundingClientRect());
+        return part.top >= dialog.top && part.bottom <= dialog.bottom;
+    })";
+    let end_owner = "[data-action=endOwner]";
+    for (height, fragment, button) in [(667, "owner=web-1", end_owner), (250, "lock=reports", END_HOLD)] {
+        page.go("page=locks").await;
+        page.set_size(375, height).await;
+        page.go(fragment).await;
+        page.activate(button).await;
+        assert_eq!(page.value(start_is_in_view).await, true, "{fragment}");
+    }
+    page.press(TAB).await;
+    assert_eq!(page.count("#reason:focus").await, 1);
+
+    // A touch keyboard would cover a form that fits on the screen.
+    page.press(ESCAPE).await;
+    page.set_size(375, 900).await;
+    page.devtools("Emulation.setTouchEmulationEnabled", json!({"enabled": true})).await;
+    page.activate(END_HOLD).await;
+    assert_eq!(page.count("#end-title:focus").await, 1);
 }

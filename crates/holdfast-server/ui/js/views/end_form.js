@@ -1,6 +1,6 @@
 // The form that ends a hold, a wait, a session, or all that an owner has.
 
-import { byId, h, INVISIBLE, show } from '../dom.js';
+import { byId, foreign, h, INVISIBLE, show } from '../dom.js';
 import { ENDINGS } from '../endings.js';
 import { elapsed, isLive, state } from '../state.js';
 import { copyButton } from './controls.js';
@@ -47,6 +47,8 @@ export function renderEnding() {
         )
       : h('p.banner.warn', { role: 'alert' }, 'This has already ended.'),
   );
+  const { error } = ending;
+  show('end-error', error && foreign(error.text), error?.isUnconfirmed && consequences && ' You can retry it.');
   show('command', endingCommand());
   show('end-copy', copyButton('command'));
   show('end-confirm', `End ${noun}`);
