@@ -121,19 +121,17 @@ impl RedisService {
 }
 
 /// Adds a hint when a Redisson fair lock script hits its limit. These scripts first remove all dead waiters, so with
-/// too many of them the lock stays stuck until an operator steps in.
+/// too many of them the lock stays stuck until an operator steps in. The hint includes the alive set, because the next
+/// acquire would otherwise remove its members one by one.
 fn with_advice(mut outcome: Outcome, eval: &Eval) -> Outcome {
-    let key = |prefix: &str| {
-        let key = eval.keys.iter().find(|key| key.starts_with(prefix.as_bytes()))?;
-        Some(String::from_utf8_lossy(key))
-    };
     if outcome.shortfall == Some(Shortfall::Limit)
-        && let Reply::Error(error) = &outcome.reply
-        && let (Some(queue), Some(timeouts)) = (key("redisson_lock_queue:"), key("redisson_lock_timeout:"))
+        && let Reply::Error(error) = &mut outcome.reply
+        && let Some(name) = eval.keys.iter().find_map(|key| key.strip_prefix(b"redisson_lock_queue:"))
     {
-        outcome.reply = Reply::error(format!(
-            "{}. If this fair lock has too many dead waiters, delete the keys '{queue}' and '{timeouts}' with one DEL",
-            String::from_utf8_lossy(&error.line)
+        let (line, name) = (String::from_utf8_lossy(&error.line), String::from_utf8_lossy(name));
+        error.line = Bytes::from(format!(
+            "{line}. If this fair lock has too many dead waiters, delete the keys 'redisson_lock_queue:{name}', \
+             'redisson_lock_timeout:{name}' and 'redisson_lock_alive:{name}' with one DEL"
         ));
     }
     outcome
