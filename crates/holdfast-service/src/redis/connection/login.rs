@@ -27,6 +27,14 @@ impl Login {
         Self { arguments, hash: hash.finalize().into(), was_accepted: AtomicBool::new(false) }
     }
 
+    /// The user's name, unless the old Redis has never accepted it. Such a name could be a misplaced password.
+    pub(crate) fn user(&self) -> Option<&[u8]> {
+        match &self.arguments[..] {
+            [user, _] => self.was_accepted().then_some(user),
+            _ => Some(b"default"),
+        }
+    }
+
     pub(crate) fn note_accepted(&self) {
         self.was_accepted.store(true, Ordering::Relaxed);
     }

@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-use super::clients::AcceptedLogins;
+use super::clients::CheckedLogins;
 use super::direct_writes::DirectWrites;
 use super::left_behind::LOOKUPS_MAX;
 use super::observation::Observation;
@@ -39,7 +39,7 @@ pub struct Upstream {
     pub(crate) unmirrored: AtomicUsize,
     /// Limits concurrent lookups of keys that may have been left at the upstream.
     pub(super) lookups: Semaphore,
-    pub(super) accepted_logins: AcceptedLogins,
+    pub(super) checked_logins: CheckedLogins,
     local: Mutex<Local>,
 }
 
@@ -100,7 +100,7 @@ impl Upstream {
             under_way: AtomicUsize::new(0),
             unmirrored: AtomicUsize::new(0),
             lookups: Semaphore::new(LOOKUPS_MAX),
-            accepted_logins: AcceptedLogins::default(),
+            checked_logins: CheckedLogins::default(),
             local: Mutex::default(),
         });
         upstream.handle_member_queries();
