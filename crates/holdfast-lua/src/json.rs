@@ -13,13 +13,18 @@ const SPARSE_LEN_MAX: usize = 10;
 /// The significant digits of a number.
 const DIGITS: usize = 14;
 
-/// The result, or nil and a message. `library.lua` throws the message.
-type Returned = mlua::Result<(Value, Option<String>)>;
+/// The result, or nil, a message and whether the cause is a limit that Redis does not have. `library.lua` throws the
+/// message.
+type Returned = mlua::Result<(Value, Option<String>, bool)>;
 
 pub(crate) fn decode(lua: &Lua, text: LuaString) -> Returned {
     match serde_json::from_slice(&text.as_bytes()) {
-        Ok(json) => Ok((to_lua(lua, json)?, None)),
-        Err(error) => Ok((Value::Nil, Some(format!("Cannot parse JSON: {error}")))),
+        Ok(json) => Ok((to_lua(lua, json)?, None, false)),
+        Err(error) => {
+            // Redis accepts any bytes in a string, and deeper nesting.
+            let is_our_limit = text.to_str().is_err() || error.to_string().starts_with("recursion limit");
+            Ok((Value::Nil, Some(format!("Cannot parse JSON: {error}")), is_our_limit))
+        }
     }
 }
 
@@ -49,8 +54,8 @@ fn to_lua(lua: &Lua, json: Json) -> mlua::Result<Value> {
 pub(crate) fn encode(lua: &Lua, value: Value) -> Returned {
     let mut encoder = Encoder::default();
     match encoder.value(&value, 0) {
-        Ok(()) => Ok((Value::String(lua.create_string(encoder.out)?), None)),
-        Err(why) => Ok((Value::Nil, Some(format!("Cannot serialise {why}")))),
+        Ok(()) => Ok((Value::String(lua.create_string(encoder.out)?), None, false)),
+        Err(why) => Ok((Value::Nil, Some(format!("Cannot serialise {why}")), encoder.has_exceeded_limit)),
     }
 }
 
@@ -58,20 +63,19 @@ pub(crate) fn encode(lua: &Lua, value: Value) -> Returned {
 #[derive(Default)]
 struct Encoder {
     out: Vec<u8>,
+    has_exceeded_limit: bool,
 }
 
 impl Encoder {
     fn value(&mut self, value: &Value, depth: usize) -> Result<(), String> {
         match value {
-            _ if self.out.len() > MEMORY_BYTES_MAX => {
-                return Err(format!("more than {MEMORY_BYTES_MAX} bytes"));
-            }
+            _ if self.out.len() > MEMORY_BYTES_MAX => return Err(self.exceed(MEMORY_BYTES_MAX, "bytes")),
             Value::Nil | Value::LightUserData(_) => self.out.extend(b"null"),
             Value::Boolean(truth) => self.out.extend(truth.to_string().bytes()),
             Value::Integer(number) => self.out.extend(format_number(*number as f64)?.bytes()),
             Value::Number(number) => self.out.extend(format_number(*number)?.bytes()),
             Value::String(text) => self.string(&text.as_bytes()),
-            Value::Table(_) if depth == DEPTH_MAX => return Err(format!("more than {DEPTH_MAX} levels")),
+            Value::Table(_) if depth == DEPTH_MAX => return Err(self.exceed(DEPTH_MAX, "levels")),
             Value::Table(table) => match array_len(table)? {
                 0 => self.object(table, depth + 1)?,
                 len => self.array(table, len, depth + 1)?,
@@ -80,6 +84,11 @@ impl Encoder {
             other => return Err(format!("{}: type not supported", other.type_name())),
         }
         Ok(())
+    }
+
+    fn exceed(&mut self, limit: usize, unit: &str) -> String {
+        self.has_exceeded_limit = true;
+        format!("more than {limit} {unit}")
     }
 
     fn array(&mut self, table: &Table, len: usize, depth: usize) -> Result<(), String> {

@@ -90,6 +90,10 @@ impl ScriptHost {
             _ if !command.takes(parts.len()) => {
                 fixed("ERR Wrong number of args calling Redis command from script")
             }
+            // Redis allows these in a script.
+            _ if matches!(command.name, "command" | "info" | "pubsub" | "wait" | "waitaof") => {
+                Reply::refusal(format!("{} is not supported in a script", command.name.to_uppercase()))
+            }
             Kind::Script | Kind::Connection => fixed("ERR This Redis command is not allowed from script"),
             Kind::Write if self.read_only => {
                 fixed("ERR Write commands are not allowed from read-only scripts.")

@@ -49,7 +49,8 @@ async fn without_a_quorum_commands_get_loading_and_an_abandoned_acquire_is_never
     let mut impatient = node.redis().await;
     impatient.send(&["SET abandoned t NX"]).await;
     impatient.close_output().await;
-    assert!(matches!(impatient.reply().await, RedisReply::Error(_)));
+    let reply = impatient.reply().await;
+    assert!(matches!(&reply, RedisReply::Error(line) if !line.starts_with("ERR")), "{reply}");
 
     cluster.start_all();
     cluster.ready().await;

@@ -125,7 +125,7 @@ fn id_of(text: &[u8]) -> Result<u64, Reply> {
 
 fn checked_name(what: &str, name: &[u8]) -> Result<String, Reply> {
     if name.len() > NAME_LEN_MAX {
-        return Err(Reply::error(format!("ERR {what} cannot be longer than {NAME_LEN_MAX} bytes.")));
+        return Err(Reply::refusal(format!("{what} cannot be longer than {NAME_LEN_MAX} bytes.")));
     }
     match name.iter().all(u8::is_ascii_graphic) {
         true => Ok(String::from_utf8_lossy(name).into_owned()),

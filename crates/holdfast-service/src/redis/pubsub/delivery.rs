@@ -17,7 +17,7 @@ use crate::redis::state::RedisService;
 const SLICE_WORK: u64 = 64_000;
 /// The maximum size of the pattern queue.
 const QUEUE_BYTES_MAX: usize = 4 << 20;
-const MISSED: &str = "ERR this node has missed messages. Subscribe again";
+const MISSED: &str = "this node has missed messages. Subscribe again";
 
 impl RedisService {
     pub(crate) async fn deliver_messages(&self) -> Infallible {
@@ -31,7 +31,7 @@ impl RedisService {
             }
             let Some(entry) = entries.recv().await else { std::future::pending().await };
             if self.has_missed_messages.swap(false, Ordering::Relaxed) {
-                self.channels.close_all(&Reply::error(MISSED));
+                self.channels.close_all(&Reply::refusal(MISSED));
             }
             for message in entry {
                 work += self.channels.deliver_to_channel(&message) + patterns.push(message, &self.channels);
@@ -57,7 +57,7 @@ impl PatternQueue {
     /// Queues a message, and starts matching it if the queue was empty. Returns the work done.
     fn push(&mut self, message: Message, channels: &Channels) -> u64 {
         if self.bytes > QUEUE_BYTES_MAX {
-            channels.close(Topic::Pattern, &Reply::error(MISSED));
+            channels.close(Topic::Pattern, &Reply::refusal(MISSED));
             *self = Self::default();
         }
         self.bytes += message.bytes();

@@ -79,8 +79,8 @@ impl Mailbox {
         if let Some(limit) = backlog.exceeded_limit(self.node_memory.fetch_add(PLACE_BYTES, Relaxed)) {
             // The backlog is freed now, so that no other subscriber is dropped for the same memory.
             self.clear(&mut backlog);
-            backlog.closed = Some(Reply::error(format!(
-                "ERR this subscriber is more than {limit} bytes behind, and will be disconnected"
+            backlog.closed = Some(Reply::refusal(format!(
+                "this subscriber is more than {limit} bytes behind, and will be disconnected"
             )));
         }
         if backlog.messages.len() <= 1 {
