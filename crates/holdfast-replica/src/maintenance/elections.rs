@@ -100,7 +100,7 @@ impl<R: Runtime> Elections<R> {
     /// Returns the time until the next check.
     async fn campaign_if_due(&self, ballot: &Ballot<R>) -> Duration {
         let leadership = &self.consensus.leadership;
-        if ballot.leads || self.node.is_refused() {
+        if ballot.leads || self.node.is_refused() || self.node.removed.get().is_some() {
             return self.random_timeout();
         }
         let followed = self.heard_leader();

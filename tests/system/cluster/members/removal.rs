@@ -70,6 +70,9 @@ async fn a_removed_node_stays_out_of_service_after_a_restart() {
         })
         .await;
         let_pass(WHILE).await;
+        let log = node.log();
+        let (_, later) = log.rsplit_once("was removed from the cluster. Stop it").unwrap();
+        assert!(later.matches("the leader appears to be down").count() <= 1, "{later}");
         let now = cluster.status(leader).await.unwrap();
         assert_eq!((now.leader_id(), now.term()), (Some(leader), before.term()));
         assert_eq!(now.member_ids(), left);
