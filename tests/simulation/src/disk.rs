@@ -35,6 +35,7 @@ pub(crate) struct DiskHealth(Arc<Mutex<ActiveFaults>>);
 #[derive(Clone, Copy, Default)]
 struct ActiveFaults {
     is_slow: bool,
+    is_crawling: bool,
     is_stalled: bool,
     is_full: bool,
     is_bulk_stalled: bool,
@@ -46,6 +47,7 @@ impl DiskHealth {
         let mut faults = self.0.lock().expect("one thread");
         match how {
             DiskFault::Slow => faults.is_slow = is_true,
+            DiskFault::Crawling => faults.is_crawling = is_true,
             DiskFault::Stalled => faults.is_stalled = is_true,
             DiskFault::Full => faults.is_full = is_true,
             DiskFault::BulkStalled => faults.is_bulk_stalled = is_true,
@@ -86,6 +88,9 @@ impl DiskHealth {
     }
 
     fn sync_time(&self) -> Duration {
+        if self.get().is_crawling {
+            return Duration::from_millis(900);
+        }
         let micros = if one_in(60) { below(80_000) } else { 100 + below(2_000) };
         let factor = if self.get().is_slow { 20 } else { 1 };
         Duration::from_micros(micros * factor)

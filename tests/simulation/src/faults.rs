@@ -28,6 +28,8 @@ pub(crate) enum Target {
 pub(crate) enum DiskFault {
     /// Every sync takes twenty times as long.
     Slow,
+    /// Every sync takes 900 ms, so the node stays behind without ever stopping.
+    Crawling,
     /// All writes and syncs block until the fault ends.
     Stalled,
     /// Appends and new files wait for space.

@@ -38,6 +38,8 @@ mod runtime;
 mod scenario;
 mod shrink;
 mod situations;
+#[cfg(test)]
+mod slow_followers;
 mod triggers;
 mod upstream;
 mod usage;

@@ -181,6 +181,9 @@ impl Plan {
         if profile == Profile::Storage {
             draw_failed_syncs(seed, nodes, faults_ms, &mut steps);
         }
+        if matches!(profile, Profile::Mixed | Profile::Storage) {
+            draw_slow_follower(seed, nodes, faults_ms, &mut steps);
+        }
         Self {
             seed,
             profile,
@@ -242,6 +245,16 @@ fn draw_failed_syncs(seed: u64, nodes: u64, faults_ms: u64, steps: &mut Vec<Step
         let fault = Fault::FailedSync { who: draw.several(), restart_ms, power_cut_ms };
         let at_ms = draw.below(faults_ms - restart_ms - power_cut_ms);
         steps.push(Step { number: steps.len(), at_ms, fault });
+    }
+}
+
+/// Adds a very slow follower to every fifth run. Its own random stream keeps the other steps unchanged.
+fn draw_slow_follower(seed: u64, nodes: u64, faults_ms: u64, steps: &mut Vec<Step>) {
+    let rng = SmallRng::seed_from_u64(seed ^ 0x0063_7261_776c);
+    let mut draw = Draw { rng, nodes, clients: 0 };
+    if draw.one_in(5) {
+        let fault = Fault::Disk { who: Target::AFollower, how: DiskFault::Crawling, ms: faults_ms / 2 };
+        steps.push(Step { number: steps.len(), at_ms: draw.below(faults_ms / 2), fault });
     }
 }
 
