@@ -93,6 +93,12 @@ impl Attempt {
         self.with("once", json!({"period_ms": period_ms}))
     }
 
+    /// Acquires only if no run has completed in the current period of this cron schedule.
+    #[must_use]
+    pub fn schedule(self, schedule: &str) -> Self {
+        self.with("schedule", json!(schedule))
+    }
+
     fn with(mut self, field: &str, value: Value) -> Self {
         self.fields.insert(field.into(), value);
         self

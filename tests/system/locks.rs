@@ -12,6 +12,7 @@ mod many;
 pub(crate) mod periods;
 mod queue_order;
 mod rust_client;
+pub(crate) mod schedules;
 mod sessions;
 mod sharing;
 mod slots;

@@ -131,7 +131,7 @@ fn advice(code: ErrorCode) -> &'static str {
         }
         ErrorCode::TokenConflict => {
             "Retry with the same owner, ttl_ms or session, metadata or value, mode, limit, permits, \
-             delay_ms, min_hold_ms, max_hold_ms and once, or use a new token."
+             delay_ms, min_hold_ms, max_hold_ms and once or schedule, or use a new token."
         }
         ErrorCode::NoSuchCandidate => "The current leader remains in place.",
         ErrorCode::AlreadyDone => "Do not repeat the completed run.",

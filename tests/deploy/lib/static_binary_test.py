@@ -135,6 +135,14 @@ class StaticBinaryTest(unittest.TestCase):
                     self.assert_locks(root, lock("node.test"))
                 self.assertEqual(daemon.shared_libraries(), [])
 
+    def test_a_schedule_finds_its_time_zone_without_the_systems_database(self) -> None:
+        self.assertFalse((self.root.path / "usr/share/zoneinfo").exists())
+        command = lock("127.0.0.1")
+        command.insert(3, "--once=0 0 29 2 * Europe/Berlin")
+        with node(self.root, serve("--listen=127.0.0.1:7101")):
+            self.assert_locks(self.root, command)
+            self.assertIn("already completed", self.root.run(*command).stderr)
+
     def test_the_machines_own_name_resolves_through_myhostname(self) -> None:
         for (release, root), sources in itertools.product(ROOTS.items(), [MYHOSTNAME, "files dns myhostname"]):
             root.set_sources(sources)

@@ -46,9 +46,10 @@ pub(crate) fn free() -> Reply {
 #[tokio::test]
 async fn a_job_outwaits_the_lease_and_the_delay_unless_it_is_to_be_skipped() {
     type Options = fn(LockRequest) -> LockRequest;
-    let cases: [(Options, Reply, bool); 11] = [
+    let cases: [(Options, Reply, bool); 12] = [
         (|lock| lock.once(HOUR), held(&holder(7, 58_000), None), true),
         (|lock| lock.once(HOUR).strict(), held(&holder(7, 1_000), None), true),
+        (|lock| lock.schedule("@hourly UTC"), held(&holder(7, 1_000), None), true),
         (|lock| lock.once(HOUR).delay(LONG), held(&holder(7, 52_000), None), true),
         (|lock| lock.once(HOUR).delay(LONG), held(&Value::Null, Some(58_000)), true),
         (|lock| lock.once(HOUR).delay(LONG), held(&holder(7, 52_001), None), false),

@@ -121,7 +121,7 @@ impl Failure {
                 return Self::other(UNKNOWN_PATH);
             }
             Some(ErrorCode::TokenConflict) => {
-                ". Use a new token to change the owner, TTL, session, metadata, delay, minimum or maximum hold, or period"
+                ". Use a new token to change the owner, TTL, session, metadata, delay, minimum or maximum hold, interval or schedule"
             }
             Some(ErrorCode::Unauthenticated) => ". Check --certs, --api-key-file and HOLDFAST_API_KEY",
             _ => "",

@@ -40,6 +40,7 @@ mod pty;
 mod released;
 #[path = "../../../holdfast-client/tests/client/rerun.rs"]
 mod rerun;
+mod schedules;
 mod services;
 mod sessions;
 mod shorthands;
