@@ -12,6 +12,7 @@ mod increments;
 mod minority_clocks;
 mod model;
 mod outcomes;
+mod periods;
 mod redis_locks;
 mod releasing;
 mod replicas_equal;
@@ -79,6 +80,7 @@ pub(crate) fn check(
     violations.extend(slots::check(journal, lines));
     violations.extend(expiry_bound::check(journal));
     violations.extend(forced::check(journal, lines));
+    violations.extend(periods::check(journal, lines));
     violations.extend(gone_waiters::check(journal, probes));
     violations.extend(check_state(journal, probes));
     violations

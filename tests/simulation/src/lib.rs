@@ -21,6 +21,7 @@ mod fast_elections;
 mod faults;
 mod history;
 mod invariants;
+mod job;
 mod journal;
 mod key_history;
 mod lock_kind;

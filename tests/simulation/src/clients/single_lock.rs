@@ -183,7 +183,7 @@ impl Client {
 
     /// Holds the lock until the client releases it, disappears or lets the lease expire. After `until`, the client always
     /// releases. It sometimes ignores a failed renewal and renews again.
-    async fn hold(&self, spec: AttemptSpec, until: Nanos) {
+    pub(super) async fn hold(&self, spec: AttemptSpec, until: Nanos) {
         if one_in(25) && now() < until {
             return pause_ms(1_000 + below(4_000)).await; // The client goes silent.
         }
