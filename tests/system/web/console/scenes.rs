@@ -245,16 +245,25 @@ async fn the_dry_run_and_the_dialog_warn_about_a_live_process_on_the_same_host()
         &["1 hold was renewed and is not overdue: reports by web-1:11 (last renewed", "s ago)."],
     )
     .await;
-    assert_a_form_opens_at_its_warning_on_a_small_screen(&page).await;
-    page.assert_no_errors().await;
 
     let preview = typed(client.url(), "force-release-all web-1 --reason dead --dry-run").await.ok();
     let row = |name| preview.lines().find(|line| line.starts_with(name)).unwrap();
     assert!(row("payouts").ends_with("not due yet") && row("reports").contains(" renewed "), "{preview}");
     assert!(preview.contains("1 hold was renewed and is not overdue"), "{preview}");
+
+    assert_a_form_opens_at_its_warning_on_a_small_screen(&page, &client).await;
+    page.assert_no_errors().await;
 }
 
-async fn assert_a_form_opens_at_its_warning_on_a_small_screen(page: &Browser) {
+async fn assert_a_form_opens_at_its_warning_on_a_small_screen(page: &Browser, client: &Client) {
+    // The warning lists these, which moves the Reason field off the screen.
+    let renewed = [1, 2, 3, 4].map(|n| attempt(&format!("billing/monthly-export-{n}"), "web-1:11"));
+    for attempt in &renewed {
+        hold(client, attempt).await;
+    }
+    for attempt in &renewed {
+        client.renew(attempt).await.unwrap().ok();
+    }
     let start_is_in_view = "['#end-title', '#end-consequences li'].every(selector => {
         const [part, dialog] = [selector, 'dialog'].map(it => document.querySelector(it).getBoundingClientRect());
         return part.top >= dialog.top && part.bottom <= dialog.bottom;
