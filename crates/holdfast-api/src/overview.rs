@@ -76,6 +76,8 @@ pub struct AttemptOptions {
     pub min_hold_ms: u64,
     /// The period that the client sent with `once`. The command line and the client libraries subtract a tolerance: they send
     /// 3240000 for an hourly job and 77760000 for a daily job.
+    ///
+    /// With `schedule`, it is the time from the call to the end of its period.
     pub period_ms: Option<u64>,
     /// How many other locks it takes in the same request.
     pub together_count: u64,
