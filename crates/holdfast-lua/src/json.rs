@@ -22,7 +22,8 @@ pub(crate) fn decode(lua: &Lua, text: LuaString) -> Returned {
         Ok(json) => Ok((to_lua(lua, json)?, None, false)),
         Err(error) => {
             // Redis accepts any bytes in a string, and deeper nesting.
-            let is_our_limit = text.to_str().is_err() || error.to_string().starts_with("recursion limit");
+            let is_our_limit = error.to_string().starts_with("recursion limit")
+                || serde_json::from_str::<Json>(&text.to_string_lossy()).is_ok();
             Ok((Value::Nil, Some(format!("Cannot parse JSON: {error}")), is_our_limit))
         }
     }
