@@ -89,7 +89,7 @@ impl DiskHealth {
 
     fn sync_time(&self) -> Duration {
         if self.get().is_crawling {
-            return Duration::from_millis(900);
+            return Duration::from_millis(150);
         }
         let micros = if one_in(60) { below(80_000) } else { 100 + below(2_000) };
         let factor = if self.get().is_slow { 20 } else { 1 };

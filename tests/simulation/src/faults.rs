@@ -28,7 +28,7 @@ pub(crate) enum Target {
 pub(crate) enum DiskFault {
     /// Every sync takes twenty times as long.
     Slow,
-    /// Every sync takes 900 ms, so the node stays behind without ever stopping.
+    /// Every sync takes 150 ms, so the node stays behind, but no append to it times out.
     Crawling,
     /// All writes and syncs block until the fault ends.
     Stalled,

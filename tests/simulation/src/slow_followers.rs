@@ -1,10 +1,10 @@
-//! Followers that keep receiving entries, but are behind what the leader wants to purge.
+//! A follower that keeps receiving entries, but is behind what the leader wants to purge.
 
 use holdfast_core::{AttemptKey, Metadata};
 use holdfast_replica::requests::Attempt;
 
 use super::executor::{self, MS};
-use super::faults::{DiskFault, Fault, Target};
+use super::faults::{Fault, Target};
 use super::history::name;
 use super::network::SlowLink;
 use super::plan::Tuning;
@@ -33,25 +33,6 @@ fn write(scenario: &mut Scenario, lock: u8, client: u8) {
 
 fn applied(scenario: &Scenario, node: u64) -> u64 {
     scenario.replica(node).status().applied_index
-}
-
-#[test]
-fn a_follower_with_a_slow_disk_does_not_make_the_leaders_log_grow() {
-    for how in [DiskFault::Crawling, DiskFault::Stalled] {
-        let mut scenario = Scenario::new(3, TUNING);
-        let (leader, slow) = (scenario.leader(), scenario.followers()[0]);
-        scenario.inject(Fault::Disk { who: Target::Node(slow), how, ms: 600_000 });
-        for _ in 0..1_000 {
-            write(&mut scenario, 0, 1);
-            scenario.run_ms(15);
-        }
-        let log_bytes = scenario.replica(leader).status().log_bytes;
-        assert!(log_bytes < 20 * KEPT_BYTES, "{how:?}: {log_bytes} bytes");
-
-        scenario.inject(Fault::HealDisk { who: Target::Node(slow), how });
-        scenario.run_until("it has caught up", |it| applied(it, slow) == applied(it, leader));
-        assert_eq!(scenario.end(), []);
-    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Elections and leader transfers where an fsync takes longer than the election timeout.
+//! Elections, leader transfers and log compaction where an fsync takes longer than the election timeout.
 
 use std::time::Duration;
 
@@ -48,6 +48,25 @@ async fn a_grant_waits_for_the_fsyncs_of_a_quorum() {
     let begin = Instant::now();
     hold(&nodes[0].replica, "db").await;
     assert!(begin.elapsed() >= SLOW, "granted after {:?}, before any follower's fsync", begin.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_is_always_behind_does_not_make_the_leaders_log_grow() {
+    let nodes = cluster_of(3, LogLimits { segment_bytes: 1_000, cache_bytes: 100_000 }).await;
+    let (leader, slow) = (&nodes[0].replica, &nodes[2]);
+    slow.fsync.send_replace(SLOW);
+    let mut log_bytes = Vec::new();
+    for _ in 0..1_000 {
+        hold(leader, &"x".repeat(500)).await;
+        advance(20).await;
+        log_bytes.push(leader.status().log_bytes);
+    }
+    let largest = log_bytes.into_iter().max().unwrap();
+    assert!(largest < 150_000, "{largest} bytes");
+
+    slow.fsync.send_replace(Duration::from_millis(1));
+    advance(5_000).await;
+    assert_eq!(holder(&slow.replica, &"x".repeat(500)).await, holder(leader, &"x".repeat(500)).await);
 }
 
 #[tokio::test(start_paused = true)]
