@@ -65,11 +65,18 @@ def hurries(values):
         values["wait_ms"] = str(WAIT_MS)
 
 
+def use_real_schedule(body: object) -> None:
+    """Replaces a schedule of a valid length, because a schema cannot describe cron expressions and time zones."""
+    if isinstance(body, dict) and isinstance(body.get("schedule"), str) and 1 <= len(body["schedule"]) <= 512:
+        body["schedule"] = "0 4 * * * Europe/Berlin"
+
+
 @schemathesis.hook
 def map_case(context: schemathesis.HookContext, case: schemathesis.Case) -> schemathesis.Case:
     """Unlike the hooks for bodies and queries, the hooks for cases also run in the coverage phase."""
     hurries(case.body)
     hurries(case.query)
+    use_real_schedule(case.body)
     return case
 
 

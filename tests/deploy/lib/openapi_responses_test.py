@@ -60,6 +60,7 @@ def check_views(name: str) -> None:
         {"limit": 1_000_000, "permits": 3},
         {"min_hold_ms": DAY_MS, "max_hold_ms": 366 * DAY_MS},
         {"once": {"period_ms": 366 * DAY_MS}},
+        {"schedule": "0 0 29 2 * Europe/Berlin"},
     ],
 )
 def test_holds_with_options_match_the_schema(options: dict[str, Any]) -> None:
@@ -116,3 +117,10 @@ def test_the_schema_and_the_server_both_reject_contradictory_options(options: di
     call("/v1/acquire", body=body, status=400)
     with pytest.raises(jsonschema_rs.ValidationError):
         validate({"$ref": "#/components/schemas/AcquireManyRequest"}, body)
+
+
+def test_the_schema_and_the_server_both_reject_a_schedule_with_an_interval() -> None:
+    body = {"schedule": "0 4 * * * Europe/Berlin", "once": {"period_ms": DAY_MS}}
+    call("/v1/locks/{name}/acquire", "contradictory", body, status=400)
+    with pytest.raises(jsonschema_rs.ValidationError):
+        validate({"$ref": "#/components/schemas/AcquireRequest"}, body)

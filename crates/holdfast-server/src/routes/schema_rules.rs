@@ -18,6 +18,7 @@ pub(super) fn complete(api: &mut Value) {
         ];
         add_rules(&mut schemas[name], rules);
     }
+    add_rules(&mut schemas["AcquireRequest"], [excludes("schedule", "once")]);
     for name in ["AcquireRequest", "LockItem"] {
         add_rules(&mut schemas[name], [needs("permits", "limit"), is_not_shared_beside("limit")]);
     }
