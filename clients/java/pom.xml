@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>example.holdfast</groupId>
   <artifactId>holdfast-parent</artifactId>
-  <version>0.17.0</version>
+  <version>0.18.0</version>
   <packaging>pom</packaging>
   <name>Holdfast for Java</name>
   <licenses>

@@ -4,7 +4,7 @@
   <parent>
     <groupId>example.holdfast</groupId>
     <artifactId>holdfast-parent</artifactId>
-    <version>0.17.0</version>
+    <version>0.18.0</version>
   </parent>
   <artifactId>holdfast-client</artifactId>
   <description>Distributed locks with automatic renewal and fencing tokens</description>

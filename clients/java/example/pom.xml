@@ -9,7 +9,7 @@
   </parent>
   <groupId>example.holdfast</groupId>
   <artifactId>holdfast-example</artifactId>
-  <version>0.17.0</version>
+  <version>0.18.0</version>
 
   <properties>
     <java.version>25</java.version>

@@ -6,7 +6,7 @@
   <parent>
     <groupId>example.holdfast</groupId>
     <artifactId>holdfast-parent</artifactId>
-    <version>0.17.0</version>
+    <version>0.18.0</version>
   </parent>
   <artifactId>holdfast-spring-boot-starter</artifactId>
   <description>@Locked, ShedLock's LockProvider and Spring Integration's LockRegistry on Holdfast</description>

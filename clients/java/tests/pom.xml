@@ -4,7 +4,7 @@
   <parent>
     <groupId>example.holdfast</groupId>
     <artifactId>holdfast-parent</artifactId>
-    <version>0.17.0</version>
+    <version>0.18.0</version>
   </parent>
   <artifactId>holdfast-tests</artifactId>
   <description>Tests of the packaged jars, and the conformance driver</description>

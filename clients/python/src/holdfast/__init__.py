@@ -32,7 +32,7 @@ from .errors import (
 )
 from .models import Event, HeldBy, Holder, Leader, LockInfo
 
-__version__ = "0.17.0"
+__version__ = "0.18.0"
 
 __all__ = [
     "AccessDenied",
