@@ -4,11 +4,14 @@ use std::fs::{self, File, Permissions};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
+use std::path::PathBuf;
 use std::process::Command;
 
 use holdfast_tests::{Attempt, Cluster, PATIENCE, Setup, eventually, holdfast};
 use serde_json::Value;
+use time::macros::utc_datetime as utc;
 
+use crate::locks::schedules::{Clock, NIGHTLY, runs};
 use crate::storage::backups::run;
 use crate::storage::disk_full::SmallDisk;
 
@@ -56,8 +59,8 @@ async fn a_cluster_with_many_keys_is_degraded_but_ready_and_may_restart() {
     assert_eq!((exit_status(&cluster, "--check"), exit_status(&cluster, "--ready")), (1, 0));
 }
 
-/// Starts node 1 with the disk faults of the chaos scenarios, and with a watchdog at the socket `notify`.
-fn start_with_disk_faults(cluster: &Cluster) {
+/// Returns a program that runs a node with the disk faults of the chaos scenarios, and with a watchdog at the socket `notify`.
+fn with_disk_faults(cluster: &Cluster) -> PathBuf {
     let source = concat!(env!("CARGO_MANIFEST_DIR"), "/chaos/shims/disk-faults.c");
     let mut compiler = Command::new("cc");
     compiler.args(["-shared", "-fPIC", "-o", "faults.so", source, "-ldl"]).current_dir(cluster.directory());
@@ -65,14 +68,15 @@ fn start_with_disk_faults(cluster: &Cluster) {
     fs::write(cluster.directory().join("faults"), "0000 0").unwrap();
     let directory = cluster.directory().display();
     let script = format!(
-        "#!/bin/sh\nexport LD_PRELOAD={directory}/faults.so CHAOS_DISK={directory}/faults CHAOS_DISK_DIRECTORY={directory}\n\
+        "#!/bin/sh\nexport LD_PRELOAD=$LD_PRELOAD:{directory}/faults.so\n\
+         export CHAOS_DISK={directory}/faults CHAOS_DISK_DIRECTORY={directory}\n\
          NOTIFY_SOCKET={directory}/notify WATCHDOG_USEC=1000000 exec '{}' \"$@\"\n",
         holdfast().display()
     );
     let program = cluster.directory().join("with-faults");
     fs::write(&program, script).unwrap();
     fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
-    cluster.node(1).start_with(&program);
+    program
 }
 
 /// Writes in place, because the node has mapped the file.
@@ -93,7 +97,7 @@ async fn a_leader_whose_fsync_hangs_hands_over_feeds_its_watchdog_and_recovers()
     let cluster = Setup::nodes(3).make();
     let watchdog = UnixDatagram::bind(cluster.directory().join("notify")).unwrap();
     watchdog.set_nonblocking(true).unwrap();
-    start_with_disk_faults(&cluster);
+    cluster.node(1).start_with(&with_disk_faults(&cluster));
     cluster.start_all();
     cluster.ready().await;
     transfer(&cluster, "1").await;
@@ -124,7 +128,7 @@ async fn a_leader_whose_fsync_hangs_hands_over_feeds_its_watchdog_and_recovers()
 #[tokio::test(flavor = "multi_thread")]
 async fn a_follower_whose_fsync_hangs_fails_its_waits_and_the_waiters_keep_their_places() {
     let cluster = Setup::nodes(3).make();
-    start_with_disk_faults(&cluster);
+    cluster.node(1).start_with(&with_disk_faults(&cluster));
     cluster.start_all();
     cluster.ready().await;
     transfer(&cluster, "2").await;
@@ -147,4 +151,25 @@ async fn a_follower_whose_fsync_hangs_fails_its_waits_and_the_waiters_keep_their
     assert_eq!(cluster.client(2).lock("db").await.unwrap().ok().queue(), ["waiter"]);
     healthy.release(&hold).await.ok();
     healthy.acquire(&waiter).await.ok();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_follower_whose_fsync_hangs_does_not_skip_a_run_that_is_due() {
+    let cluster = Setup::nodes(3).make();
+    let clock = Clock::new(&cluster);
+    clock.step_to(utc!(2031-03-03 03:00));
+    for (node, program) in cluster.nodes().iter().zip([with_disk_faults(&cluster), holdfast(), holdfast()]) {
+        clock.start(node, &program);
+    }
+    cluster.ready().await;
+    transfer(&cluster, "2").await;
+    let job = || Attempt::at("job").schedule(NIGHTLY);
+    assert!(runs(&cluster.client(1), job()).await);
+
+    set_disk_faults(&cluster, b"0000 2");
+    cluster.client(2).acquire(&Attempt::at("other")).await.unwrap().ok();
+    health_says(&cluster, 2, "node 1: the disk is hung").await;
+    // Like an outage, the step leaves the cluster's Unix time behind the wall clocks.
+    clock.step_to(utc!(2031-03-04 03:00));
+    cluster.client(1).acquire(&job()).await.unwrap().ok();
 }
