@@ -52,6 +52,8 @@ pub(crate) struct Node {
     pub(crate) port: Arc<Port>,
     /// How long a write to the log takes. It cannot go back to zero.
     pub(crate) fsync: watch::Sender<Duration>,
+    /// How long an fsync of a snapshot takes.
+    pub(crate) snapshot_fsync: watch::Sender<Duration>,
 }
 
 /// Starts a cluster with tiny log segments. The leader comes first.
@@ -98,9 +100,9 @@ pub(crate) async fn adjusted_cluster(
     let mut nodes = Vec::new();
     for ((&id, port), &versions) in ports.iter().zip(versions) {
         let disk = Arc::new(MemoryDisk::new());
-        let fsync = watch::Sender::default();
-        let (strict, store) =
-            (Arc::new(StrictDisk::new(disk.clone(), fsync.subscribe())), Arc::new(MemoryNodeStore::new()));
+        let (fsync, snapshot_fsync) = (watch::Sender::default(), watch::Sender::default());
+        let strict = Arc::new(StrictDisk::new(disk.clone(), fsync.subscribe(), snapshot_fsync.subscribe()));
+        let store = Arc::new(MemoryNodeStore::new());
         MAY_BLOCK.set(true); // A real node opens its data directory on a blocking thread.
         let directory = DataDir::open_with::<TokioRuntime>(strict, store.clone(), id, versions, limits).await;
         MAY_BLOCK.set(false);
@@ -120,7 +122,7 @@ pub(crate) async fn adjusted_cluster(
         adjust(&mut parts);
         let replica = NodeReplica::start(parts).await.unwrap();
         port.service.get_or_init(|| replica.service());
-        nodes.push(Node { id, replica, disk, store, port: port.clone(), fsync });
+        nodes.push(Node { id, replica, disk, store, port: port.clone(), fsync, snapshot_fsync });
     }
     advance(5_000).await;
     nodes.sort_by_key(|node| !node.replica.status().is_leader);
@@ -193,13 +195,18 @@ thread_local! {
 struct StrictDisk {
     memory: Arc<MemoryDisk>,
     fsync: watch::Receiver<Duration>,
+    snapshot_fsync: watch::Receiver<Duration>,
     slow_jobs: mpsc::UnboundedSender<(Vec<DiskOp>, DiskDone)>,
 }
 
 impl StrictDisk {
-    fn new(memory: Arc<MemoryDisk>, fsync: watch::Receiver<Duration>) -> Self {
+    fn new(
+        memory: Arc<MemoryDisk>,
+        fsync: watch::Receiver<Duration>,
+        snapshot_fsync: watch::Receiver<Duration>,
+    ) -> Self {
         let (slow_jobs, mut queued) = mpsc::unbounded_channel();
-        let disk = Self { memory: memory.clone(), fsync: fsync.clone(), slow_jobs };
+        let disk = Self { memory: memory.clone(), fsync: fsync.clone(), snapshot_fsync, slow_jobs };
         tokio::spawn(async move {
             // The jobs that have queued up share one fsync.
             let mut jobs = Vec::new();
@@ -220,9 +227,15 @@ impl StrictDisk {
 
 impl Disk for StrictDisk {
     fn submit(&self, lane: DiskLane, ops: Vec<DiskOp>, done: DiskDone) {
-        match lane == DiskLane::Log && !self.fsync.borrow().is_zero() {
-            true => drop(self.slow_jobs.send((ops, done))),
-            false => self.memory.submit(lane, ops, done),
+        let (memory, snapshot_fsync) = (self.memory.clone(), *self.snapshot_fsync.borrow());
+        let syncs = ops.iter().any(|op| matches!(op, DiskOp::Sync { .. }));
+        match lane {
+            DiskLane::Log if !self.fsync.borrow().is_zero() => drop(self.slow_jobs.send((ops, done))),
+            DiskLane::Bulk if syncs && !snapshot_fsync.is_zero() => drop(tokio::spawn(async move {
+                tokio::time::sleep(snapshot_fsync).await; // The clock is paused.
+                memory.submit(lane, ops, done);
+            })),
+            DiskLane::Log | DiskLane::Bulk => memory.submit(lane, ops, done),
         }
     }
     fn offload(&self, job: Box<dyn FnOnce() + Send>) {

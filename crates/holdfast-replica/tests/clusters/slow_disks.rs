@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
+use holdfast_core::{AttemptKey, Metadata};
 use holdfast_replica::leader::{ChangeFailure, ChangeRefusal};
-use holdfast_replica::requests::{RequestError, WaitOutcome};
+use holdfast_replica::requests::{Attempt, RequestError, WaitOutcome};
 use holdfast_replica::storage::log::LogLimits;
 use tokio::time::Instant;
 
 use crate::in_memory::{Node, advance, cluster_of};
-use crate::locks::{attempt, hold, holder};
+use crate::locks::{attempt, grant, hold, holder};
 
 const SLOW: Duration = Duration::from_millis(700);
 
@@ -170,4 +172,52 @@ async fn a_transfer_whose_reply_is_lost_moves_the_leadership_once() {
         "{unknown:?}"
     );
     assert_eq!(term(&nodes[2]), before + 1);
+}
+
+/// Writes about 2.5 MB to the log. The locks are always the same, so a snapshot stays at about 5 MB.
+async fn write_large_locks(leader: &Node) {
+    let metadata = Metadata::new(&format!("\"{}\"", "x".repeat(1_000))).unwrap();
+    let lock = |number: u128| {
+        let (key, metadata) = (AttemptKey(number.to_be_bytes()), metadata.clone());
+        grant(
+            &leader.replica,
+            Attempt { key, metadata, ..attempt(&format!("{number:500}").replace(' ', "x")) },
+        )
+    };
+    join_all((0..1_600).map(lock)).await;
+    advance(1_500).await;
+}
+
+/// The last node needs a snapshot that is larger than what it syncs at a time.
+async fn cluster_with_snapshot_fsync(fsync: Duration) -> Vec<Node> {
+    let nodes = cluster_of(3, LogLimits { segment_bytes: 200_000, cache_bytes: 100_000 }).await;
+    nodes[2].port.is_cut_off.send_replace(true);
+    for _ in 0..4 {
+        write_large_locks(&nodes[0]).await;
+    }
+    let status = nodes[0].replica.status();
+    assert!(status.snapshot_bytes > 4_600_000, "{} bytes", status.snapshot_bytes);
+    assert!(status.log_bytes < 9_000_000, "the log has not been purged: {} bytes", status.log_bytes);
+    nodes[2].snapshot_fsync.send_replace(fsync);
+    nodes[2].port.is_cut_off.send_replace(false);
+    nodes
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_whose_disk_writes_200_kb_per_second_installs_a_snapshot() {
+    let nodes = cluster_with_snapshot_fsync(Duration::from_secs(21)).await;
+    advance(60_000).await;
+    nodes[1].port.is_cut_off.send_replace(true);
+    hold(&nodes[0].replica, "after").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_freezes_during_a_snapshot_does_not_block_a_purge() {
+    let nodes = cluster_with_snapshot_fsync(Duration::from_hours(1)).await;
+    advance(5_000).await;
+    for _ in 0..8 {
+        write_large_locks(&nodes[0]).await;
+    }
+    let status = nodes[0].replica.status();
+    assert!(status.log_bytes < 3 * status.snapshot_bytes, "{} bytes", status.log_bytes);
 }
