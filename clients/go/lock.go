@@ -45,8 +45,9 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 }
 
 // OnSchedule runs work once per period of a cron schedule across all machines that call it, and reports whether it ran
-// here. It does not start the job: call it from your scheduler, and pass the scheduler's expression and time zone, as in
-// "0 4 * * * Europe/Berlin". A late call belongs to the period in which it arrives.
+// here. It does not start the job: call it from your scheduler, and pass the time when the job is due, as in
+// "0 4 * * * Europe/Berlin". A late call belongs to the period in which it arrives. To retry a failed run, let the
+// scheduler start the job several times in a period, as with "0 4-7 * * *".
 //
 // The run is completed if work returns nil. If another machine has completed it or is running it, OnSchedule returns
 // false and nil. An invalid schedule and an unreachable cluster are errors, and so is a ctx that ends during a wait.

@@ -104,11 +104,13 @@ export class Client implements AsyncDisposable {
 
   /**
    * Wraps a job so that it runs once per period across all machines. Call the wrapper from your scheduler, and set
-   * `schedule` to the scheduler's cron expression and time zone. For callers without fixed times, set `everyMs` instead.
+   * `schedule` to the time when the job is due, such as `"0 4 * * * Europe/Berlin"`. To retry a failed run, let the
+   * scheduler start the job several times in a period, as with `0 4-7 * * *`. For callers without fixed times, set
+   * `everyMs` instead.
    *
-   * If a run fails, another call may run the job again. Skipped calls return undefined. Without `waitMs`, a call that
-   * finds the job running skips it when it has seen that the holder is alive, and takes over from a holder that has
-   * crashed. For the limits, see "The libraries wait for a crashed holder" in docs/reference/once.md.
+   * Skipped calls return undefined. Without `waitMs`, a call that finds the job running skips it when it has seen that
+   * the holder is alive, and takes over from a holder that has crashed. For the limits, see "The libraries wait for a
+   * crashed holder" in docs/reference/once.md.
    */
   once<This, Args extends unknown[], T>(
     name: string,

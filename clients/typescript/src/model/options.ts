@@ -91,9 +91,9 @@ export interface LockOptions extends HoldOptions, Share {
   /** Public JSON of at most 1024 bytes. */
   metadata?: Metadata | undefined;
   /**
-   * A job's cron expression and time zone, such as `"0 4 * * * Europe/Berlin"`, instead of `everyMs`. After a completed
-   * run, attempts in the same period get `AlreadyDoneError`. Only the cluster parses the schedule, so a mistake causes a
-   * `RefusedError` at the first call.
+   * When a job is due, as a cron expression and a time zone such as `"0 4 * * * Europe/Berlin"`, instead of `everyMs`.
+   * After a completed run, attempts in the same period get `AlreadyDoneError`. Only the cluster parses the schedule, so
+   * a mistake causes a `RefusedError` at the first call.
    */
   schedule?: string | undefined;
 }

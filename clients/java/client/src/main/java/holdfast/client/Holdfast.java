@@ -110,10 +110,11 @@ public final class Holdfast implements AutoCloseable {
     }
 
     /**
-     * Runs a cron job on one machine for each time in its schedule. Call it from your scheduler on every machine. See
-     * {@link #runOnce(String, LockOptions, Job)}.
+     * Runs a cron job on one machine for each time in its schedule. Call it from your scheduler on every machine. To
+     * retry a failed run, let the scheduler call it again before the next run is due. See {@link #runOnce(String,
+     * LockOptions, Job)}.
      *
-     * @param schedule the cron expression and the time zone of your scheduler, such as {@code 0 4 * * * Europe/Berlin}
+     * @param schedule when the job is due, in cron syntax with a time zone, such as {@code 0 4 * * * Europe/Berlin}
      * @throws RefusedException if the cluster rejects the schedule
      */
     public <E extends Exception> boolean runOnce(String name, String schedule, Job<E> job)

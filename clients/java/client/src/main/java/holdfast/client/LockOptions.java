@@ -69,7 +69,7 @@ public sealed interface LockOptions permits Options {
      *
      * <p>Only the cluster parses the schedule. If it is invalid, the acquire throws {@link RefusedException}.
      *
-     * @param schedule the cron expression and the time zone of your scheduler, such as {@code 0 4 * * * Europe/Berlin}
+     * @param schedule when the job is due, in cron syntax with a time zone, such as {@code 0 4 * * * Europe/Berlin}
      */
     LockOptions onSchedule(String schedule);
 
