@@ -18,10 +18,14 @@ type (
 
 func (f FuncJob) Run() { f() }
 
-// onSchedule returns a cron.JobWrapper. Give each job its own wrapper, with its name and schedule:
+// onSchedule returns a cron.JobWrapper. Give each job its own wrapper, with its name and the time when it is due:
 //
-//	job = cron.NewChain(onSchedule(locks, "report", times+" "+zone)).Then(job)
-//	_, err := scheduler.AddJob("CRON_TZ="+zone+" "+times, job)
+//	const due, trigger, zone = "0 4 * * *", "0 4-7 * * *", "Europe/Berlin"
+//	job = cron.NewChain(onSchedule(locks, "report", due+" "+zone)).Then(job)
+//	_, err := scheduler.AddJob("CRON_TZ="+zone+" "+trigger, job)
+//
+// The later triggers retry a run that a crash or a deploy has interrupted. A cron.Job cannot return an error, so a job
+// that returns always completes its run.
 func onSchedule(locks *holdfast.Client, name, schedule string) func(Job) Job {
 	return func(job Job) Job {
 		return FuncJob(func() {
@@ -36,16 +40,16 @@ func onSchedule(locks *holdfast.Client, name, schedule string) func(Job) Job {
 	}
 }
 
-// A job wrapper for robfig/cron runs each tick on one machine.
+// A job wrapper for robfig/cron runs the job on one machine in each period.
 func Example_cron() {
-	const times, zone = "0 * * * *", "Europe/Berlin"
+	const due, zone = "0 * * * *", "Europe/Berlin"
 	cluster := holdfasttest.NewCluster()
 	defer cluster.Close()
 
 	for hour := range 2 {
 		for _, machine := range []string{"a", "b"} {
 			report := FuncJob(func() { fmt.Println("hour", hour, "on", machine) })
-			onSchedule(cluster.Client(), "report", times+" "+zone)(report).Run()
+			onSchedule(cluster.Client(), "report", due+" "+zone)(report).Run()
 		}
 		cluster.Advance(time.Hour)
 	}
