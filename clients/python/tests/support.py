@@ -29,8 +29,8 @@ SHORT = 4
 LEAP_DAY = "0 4 29 2 * Europe/Berlin"
 
 
-def eventually(condition):
-    deadline = time.monotonic() + PATIENCE
+def eventually(condition, patience=PATIENCE):
+    deadline = time.monotonic() + patience
     while not (result := condition()):
         assert time.monotonic() < deadline, "the condition never held"
         time.sleep(0.02)
