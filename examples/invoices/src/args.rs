@@ -59,7 +59,7 @@ pub struct RunArgs {
     /// Name of the lock [default: nightly-invoices:MONTH]
     #[arg(long, value_name = "NAME")]
     pub lock: Option<String>,
-    /// Cron's schedule and time zone, such as '0 4 * * * Europe/Berlin'. Skips the job if the current run is complete
+    /// When the job is due, such as '0 4 * * * Europe/Berlin'. Skips the job if the current run is complete
     #[arg(long, value_name = "SCHEDULE")]
     pub schedule: Option<String>,
     /// Owner label that other clients see [default: invoices-PID]

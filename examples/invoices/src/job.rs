@@ -23,7 +23,7 @@ pub const EXIT_LOST: u8 = 76;
 pub struct Job {
     /// The lock's name.
     pub lock: String,
-    /// The cron schedule and time zone. Without a schedule, the lock only keeps runs from overlapping.
+    /// When the job is due, as a cron schedule and time zone. Without it, the lock only keeps runs from overlapping.
     pub schedule: Option<String>,
     /// The owner label that other clients see.
     pub owner: String,

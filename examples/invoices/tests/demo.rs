@@ -53,6 +53,29 @@ fn a_demo_without_its_cluster_fails_and_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_crontab_of_the_readme_retries_a_failed_run_and_skips_a_complete_one() -> Result<(), DemoError> {
+    let mut harness = Harness::open()?;
+    let cluster = Cluster::start(&mut harness).await?;
+    let mut lines = include_str!("../README.md").lines();
+    let line = lines.find_map(|line| line.strip_prefix("0 4-7 * * * /usr/local/bin/invoices ")).unwrap();
+    let shown = line.split(' ').find(|word| word.starts_with("http://")).unwrap();
+    let script = format!("exec \"$0\" {}", line.replace(shown, &cluster.endpoints().join(",")));
+    for (name, db, printed, status) in [
+        ("failing", "missing/invoices.db", "acquired", 1),
+        ("retry", "invoices.db", "finished", 0),
+        ("late", "invoices.db", "skipping", 0),
+    ] {
+        let script = script.replace("postgres://user@host/database", db);
+        let mut command = Command::new("sh");
+        command.args(["-c", &script, env!("CARGO_BIN_EXE_invoices")]).current_dir(harness.directory());
+        let mut worker = harness.start(name, command)?;
+        harness.line(&worker, printed).await?;
+        assert_eq!(harness.end(&mut worker).await?.code(), Some(status));
+    }
+    cluster.close(&mut harness).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_command_of_the_readme_runs_the_job_once() -> Result<(), DemoError> {
     let mut harness = Harness::open()?;
     let cluster = Cluster::start(&mut harness).await?;

@@ -27,6 +27,7 @@ class ExampleTest {
         try (var postgres = new Postgres();
                 var nodes = new Nodes(1)) {
             sql = postgres.sql();
+            sql.execute("ALTER TABLE invoice_runs ADD CONSTRAINT broken CHECK (false)");
             for (String owner : List.of("a", "b")) {
                 instances.put(
                         owner,
@@ -37,10 +38,11 @@ class ExampleTest {
                                 "--holdfast.endpoints=" + nodes.endpoints(),
                                 "--holdfast.owner=" + owner,
                                 "--spring.datasource.url=" + postgres.url(),
-                                "--shop.invoice-cron=* * * * * *"));
+                                "--shop.invoice-due=0 0 3 29 2 *", // This period does not end during the test.
+                                "--shop.invoice-trigger=* * * * * *"));
             }
             instances.values().forEach(it -> it.awaitOutput("Started ShopApplication"));
-            assertOneInvoiceRunPerSecond();
+            assertThatTheInvoiceJobIsRetriedUntilOneRunIsComplete();
 
             String paused = failDuringOrder(1, "STOP");
             instances.get(paused).signal("CONT");
@@ -52,12 +54,16 @@ class ExampleTest {
         }
     }
 
-    /** If both instances ran the job, eight runs would span 4 s. A late run can shorten the usual 7 s by about 2 s. */
-    private void assertOneInvoiceRunPerSecond() {
-        sql.update("DELETE FROM invoice_runs");
-        eventually(() -> sql.queryForList("SELECT owner FROM invoice_runs").size() >= 8);
-        String span = "SELECT extract(epoch FROM max(ran_at) - min(ran_at)) FROM invoice_runs";
-        assertThat(sql.queryForObject(span, Double.class)).isGreaterThan(4.5);
+    private void assertThatTheInvoiceJobIsRetriedUntilOneRunIsComplete() {
+        // An instance's calls do not overlap, so its second failure comes from a later trigger.
+        eventually(() -> instances.values().stream().anyMatch(it -> it.count("Unexpected error occurred") >= 2));
+        sql.execute("ALTER TABLE invoice_runs DROP CONSTRAINT broken");
+        eventually(() -> instances.values().stream().anyMatch(it -> it.count("Ran the invoice job") > 0));
+        for (Sandbox.Child instance : instances.values()) {
+            int calls = instance.count("the invoice job");
+            eventually(() -> instance.count("the invoice job") >= calls + 2);
+        }
+        assertThat(sql.queryForList("SELECT owner FROM invoice_runs")).hasSize(1);
     }
 
     /** Signals the instance that works on a new order, and returns its name once the order is shipped. */

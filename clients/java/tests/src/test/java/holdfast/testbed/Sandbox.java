@@ -18,6 +18,7 @@ import java.util.concurrent.ThreadLocalRandom;
 import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.springframework.util.FileSystemUtils;
+import org.springframework.util.StringUtils;
 
 /** A temporary directory with child processes. Both are cleaned up on close, or when the JVM exits. */
 public final class Sandbox implements AutoCloseable {
@@ -121,6 +122,11 @@ public final class Sandbox implements AutoCloseable {
 
         public String output() {
             return read(log);
+        }
+
+        /** Returns how often the process has printed this text. */
+        public int count(String text) {
+            return StringUtils.countOccurrencesOf(output(), text);
         }
 
         public String awaitOutput(String text) {
