@@ -68,6 +68,9 @@ class ManualTest {
             var methods = new StringBuilder();
             var statements = new StringBuilder();
             for (String block : matches("(?s)```java\n(.*?)```", page)) {
+                if (block.contains("JobExecutionContext")) {
+                    continue; // QuartzTest runs it.
+                }
                 if (block.startsWith("import")) {
                     sandbox.write("Invoices.java", block);
                 } else if (block.startsWith("@") || block.startsWith("static")) {
