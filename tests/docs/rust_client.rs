@@ -1,4 +1,5 @@
 //! The examples of the Rust client's page. All of them compile, and those that end by themselves run.
+//! The program with a scheduler is compiled and run by `tests/apalis`.
 #![allow(dead_code, unused_variables, clippy::print_stdout, reason = "the examples are excerpts")]
 
 use std::time::Duration;
@@ -15,7 +16,9 @@ type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 async fn the_rust_examples_match_the_page_and_run() {
     let page = crate::text("docs/clients/rust.md");
     let blocks = page.split("```rust\n").skip(1).map(|rest| rest.split("```").next().unwrap());
-    for line in blocks.flat_map(str::lines) {
+    let (with_apalis, others): (Vec<_>, Vec<_>) = blocks.partition(|block| block.contains("use apalis"));
+    assert_eq!(with_apalis, [crate::text("tests/apalis/src/recipe.rs")]);
+    for line in others.into_iter().flat_map(str::lines) {
         assert!(include_str!("rust_client.rs").contains(line), "this file lacks {line}");
     }
     let cluster = Cluster::start(1).await;
