@@ -19,7 +19,7 @@ mod waiters;
 pub use holdfast_core::keys::KEY_BYTES_DEFAULT;
 
 pub use self::cluster::peers::{MemberPort, RedisAddresses};
-pub use self::cluster::sentinel::{MASTER_NAMES, host_and_port};
+pub use self::cluster::sentinel::{MASTER_NAMES, host_and_port, is_local};
 pub use self::connection::caller::{RedisCaller, Request, owner_of};
 pub use self::connection::liveness::ClientLiveness;
 pub use self::connection::unread::UnreadBytes;

@@ -1,6 +1,6 @@
 //! The Sentinel commands that clients use.
 
-use holdfast_tests::{Cluster, PATIENCE, RedisConnection, eventually};
+use holdfast_tests::{Cluster, PATIENCE, RedisConnection, Setup, eventually};
 
 use super::{ask_until_served, start};
 
@@ -140,4 +140,56 @@ async fn a_frozen_member_ends_only_the_standby_connections_of_stackexchange_redi
         assert_eq!([active.ask("PING").await, other.ask("PING").await], ["PONG"; 2]);
         cluster.node(frozen).resume();
     }
+}
+
+/// Prepares a node whose other ports are on loopback.
+fn node_with(flags: &str) -> Cluster {
+    let args = format!("--insecure {flags}").split(' ').map(Into::into).collect();
+    Setup { args, ..Setup::nodes(1) }.make()
+}
+
+#[tokio::test]
+async fn a_node_does_not_start_if_its_sentinel_would_send_other_machines_to_a_loopback_address() {
+    for (flags, missing) in [
+        ("--redis-listen=0.0.0.0:0", "redis_advertise"),
+        ("--redis-listen=127.0.0.1:0 --advertise=http://n1.example:7101", "redis_advertise"),
+        ("--redis-listen=0.0.0.0:0 --advertise=http://localhost:7101", "redis_advertise"),
+        ("--redis-listen=0.0.0.0:0 --redis-advertise=n1.example:6379", "sentinel_advertise"),
+    ] {
+        let cluster = node_with(&format!("--sentinel-listen=0.0.0.0:0 {flags}"));
+        let node = cluster.node(1);
+        node.start();
+        assert_eq!(node.exited(PATIENCE).await.code(), Some(64), "{flags}: {}", node.log());
+        assert!(node.log().contains(missing), "{flags}: {}", node.log());
+        assert!(!node.data_dir().exists(), "{flags}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_starts_if_its_addresses_are_chosen_or_public_or_its_sentinel_is_local() {
+    for flags in [
+        "--sentinel-listen=0.0.0.0:0 --redis-advertise=127.0.0.1:1 --sentinel-advertise=127.0.0.1:2",
+        "--sentinel-listen=0.0.0.0:0 --advertise=http://n1.example:7101",
+        "--sentinel-listen=127.0.0.1:0",
+    ] {
+        let cluster = node_with(&format!("--redis-listen=0.0.0.0:0 {flags}"));
+        cluster.start_all();
+        cluster.ready().await;
+        assert!(cluster.node(1).terminate().await.success(), "{flags}");
+    }
+}
+
+#[tokio::test]
+async fn a_sentinel_with_a_public_address_names_no_other_members_loopback_address() {
+    let cluster = start(3).await;
+    let public = cluster.node(cluster.others(cluster.leader().await)[0]);
+    assert!(public.terminate().await.success());
+    public.start_with_variable("HOLDFAST_REDIS_ADVERTISE", "public.example:6379");
+    cluster.ready().await;
+    let mut sentinel = sentinel(&cluster, public.id()).await;
+    for (command, reply) in [("REPLICAS", "[]"), ("GET-MASTER-ADDR-BY-NAME", "[public.example, 6379]")] {
+        assert_eq!(sentinel.ask(&format!("SENTINEL {command} holdfast")).await, reply, "{command}");
+    }
+    let others = sentinel.ask("SENTINEL SENTINELS holdfast").await;
+    assert_eq!(others.parts().len(), 2, "its own Sentinel has a loopback address too: {others}");
 }

@@ -179,13 +179,6 @@ impl Peers {
         self.directory().addresses.get(&node).map(|(addresses, _)| addresses.clone())
     }
 
-    /// Returns the Redis port of the available member with the lowest id, skipping members without one.
-    pub(crate) fn first_redis_port(&self) -> Option<(u64, String)> {
-        let directory = self.directory();
-        let mut up = directory.addresses.iter().filter(|(_, (_, seen))| seen.elapsed() < DOWN_AFTER);
-        up.find_map(|(node, (addresses, _))| Some((*node, addresses.redis.clone()?)))
-    }
-
     /// Lists the other members' Redis ports or Sentinel ports, as selected by `choose`.
     pub(crate) fn ports(&self, choose: fn(&RedisAddresses) -> Option<String>) -> Vec<MemberPort> {
         let port = |(node, (addresses, seen)): (&u64, &(RedisAddresses, Instant))| {

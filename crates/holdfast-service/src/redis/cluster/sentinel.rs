@@ -4,6 +4,7 @@
 //! therefore report the Raft leader as the master.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use holdfast_redis::Reply;
 use holdfast_replica::requests::CheckKind;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::peers::MemberPort;
+use super::peers::{MemberPort, RedisAddresses};
 use crate::redis::pubsub::channels::{Message, Subscriber, Topic};
 use crate::redis::state::RedisService;
 
@@ -48,16 +49,27 @@ impl RedisService {
 
     /// The Sentinel ports of the other members, as last heard.
     pub fn other_sentinels(&self) -> Vec<MemberPort> {
-        self.peers.ports(|addresses| addresses.sentinel.clone())
+        self.usable_ports(|addresses| addresses.sentinel.clone())
     }
 
     /// The Redis ports of all members but `master`, as last heard.
     pub fn replicas_of(&self, master: &str) -> Vec<MemberPort> {
         let own =
             |address| MemberPort { node_id: self.node_id(), address, is_up: !self.service.is_closing() };
-        let mut ports = self.peers.ports(|addresses| addresses.redis.clone());
+        let mut ports = self.usable_ports(|addresses| addresses.redis.clone());
         ports.extend(self.addresses().redis.clone().map(own));
         ports.retain(|port| port.address != master);
+        ports
+    }
+
+    /// The other members' ports that this node's clients can use. Unless its own port has a loopback address too, such an
+    /// address would send them to a Redis on their own machine.
+    fn usable_ports(&self, choose: fn(&RedisAddresses) -> Option<String>) -> Vec<MemberPort> {
+        let is_loopback = |address: &str| is_local(host_and_port(address).0);
+        let mut ports = self.peers.ports(choose);
+        if !choose(self.addresses()).as_deref().is_some_and(is_loopback) {
+            ports.retain(|port| !is_loopback(&port.address));
+        }
         ports
     }
 
@@ -149,15 +161,16 @@ impl RedisService {
         });
     }
 
-    /// The leader's Redis port or, if it has none, the port of the member with the lowest id.
+    /// The leader's Redis port or, if it has no usable one, the port of the member with the lowest id.
     fn redis_port_for(&self, leader: u64) -> Option<String> {
         let own = self.addresses().redis.clone().filter(|_| !self.service.is_closing());
         if leader == self.node_id() {
             return own;
         }
-        let lowest = || self.peers.first_redis_port().filter(|(node, _)| *node < self.node_id());
-        let of_leader = self.peers.addresses_of(leader).and_then(|addresses| addresses.redis);
-        of_leader.or_else(|| lowest().map(|(_, address)| address)).or(own)
+        let ports = self.usable_ports(|addresses| addresses.redis.clone());
+        let lowest = || ports.iter().find(|port| port.is_up && port.node_id < self.node_id());
+        let of_leader = ports.iter().find(|port| port.node_id == leader);
+        of_leader.or_else(lowest).map(|port| port.address.clone()).or(own)
     }
 
     /// The leader, if this node is in touch with one that has a majority.
@@ -180,11 +193,17 @@ pub fn host_and_port(address: &str) -> (&str, &str) {
     (host.trim_matches(['[', ']']), port)
 }
 
+/// Whether this host means the machine of whoever connects to it.
+pub fn is_local(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>().map(|address| address.to_canonical());
+    host.eq_ignore_ascii_case("localhost")
+        || address.is_ok_and(|address| address.is_loopback() || address.is_unspecified())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::node::NodeOptions;
-    use crate::redis::cluster::peers::RedisAddresses;
     use crate::redis::state::RedisOptions;
     use crate::{AuditConfig, AuditLog, Service};
 
