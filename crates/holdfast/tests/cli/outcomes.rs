@@ -149,3 +149,14 @@ async fn any_limit_acquires_permits_under_the_current_limit() {
     let output = run(lock(&fake, &["--limit", "9", "--permits", "9", "--any-limit"], "true")).await;
     assert_eq!(output.status.code(), Some(78), "there are fewer permits than that");
 }
+
+#[tokio::test]
+async fn a_wait_that_an_operator_ends_does_not_refer_to_the_history_of_holds() {
+    let fake = Fake::start(|_| problem(409, "lease_forced")).await;
+    let output = run(lock(&fake, &[], "echo ran")).await;
+    assert_eq!(output.status.code(), Some(75));
+    assert_eq!(
+        stderr(&output),
+        "holdfast: \"db\": an operator revoked the attempt. The command was not run\n"
+    );
+}
