@@ -101,8 +101,9 @@ async fn log_rotation_signals_do_not_stop_a_node() {
 /// A node that cannot write its log stays available, counts and reports the lost lines, and still shuts down.
 async fn serves_without_its_log(cluster: &Cluster) {
     let (node, client) = (cluster.node(1), cluster.client(1));
+    let attempt = Attempt::at("db").ttl_ms(600_000);
     eventually(PATIENCE, "lost lines are counted", async || {
-        client.acquire(&Attempt::at("db").ttl_ms(100).wait_ms(1_000)).await.unwrap().ok();
+        client.acquire(&attempt).await.unwrap().ok();
         client.metric("holdfast_log_lines_dropped_total").await.filter(|lost| *lost > 0.0)
     })
     .await;
