@@ -85,6 +85,11 @@ class ReplaceVolume(KubeletTest):
         self.set_ready("holdfast-0", True)
         self.assertIn("holdfast 0.1.0+0123456789ab. Pass that chart with --chart", self.try_here(*self.command).stderr)
 
+    def test_without_a_ready_pod_the_leader_check_comes_before_a_recovery(self):
+        self.helm()
+        self.wait_for_pods(3)
+        self.assertRegex(self.try_here(*self.command).stderr, "`leader` check.*wait.*recover or restore")
+
     def test_a_release_without_server_side_apply_gets_a_new_node(self):
         self.helm("", "--server-side=false")
         self.start_nodes(3)
