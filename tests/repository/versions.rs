@@ -22,6 +22,7 @@ fn every_released_artifact_has_the_version_of_the_binary() {
         ("docs/clients/java.md", format!("<version>{version}</version>")),
         ("docs/clients/typescript.md", format!("holdfast-client-{version}.tgz")),
         ("docs/operate/install.md", format!("holdfast_{version}_amd64.deb")),
+        ("tests/apalis/Cargo.lock", format!("name = \"holdfast-client\"\nversion = \"{version}\"")),
         ("CHANGELOG.md", format!("\n## {version}\n")),
         ("README.md", format!("version {version}")),
     ];
