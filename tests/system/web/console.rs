@@ -1,6 +1,7 @@
 //! The console in a real Chromium. A browser is expensive, so each test checks several things with one.
 
 mod browser;
+mod charts;
 mod endings;
 mod failover;
 mod hostile;

@@ -13,13 +13,18 @@ const TIME_TICKS_MS = [...COUNT_TICKS.filter((ms) => ms <= 20_000), ...MINUTE_TI
 const compact = new Intl.NumberFormat('en', { notation: 'compact' }).format;
 const color = (name) => () => getComputedStyle(document.body).getPropertyValue(`--${name}`);
 
-/** Each kind is a field of a step, its singular, and its color. */
+/** Each kind is a field of a step, its singular, and its color. Each is stacked on the kinds before it. */
 function counts(title, ...kinds) {
   return {
     title,
     axis: { incrs: COUNT_TICKS, values: (_, ticks) => ticks.map(compact) },
     format: number,
-    series: kinds.map(([field, , tone]) => ({ label: field, tone, read: (step) => step[field] })),
+    series: kinds.map(([field, , tone], at) => ({
+      label: field,
+      tone,
+      isStacked: at > 0,
+      read: (step) => sum(kinds.slice(0, at + 1).map(([kind]) => step[kind])),
+    })),
     summary: (steps) =>
       kinds.map(([field, noun]) => count(sum(steps.map((step) => step[field])), noun, field)).join(', '),
   };
@@ -79,6 +84,14 @@ export function prepareCharts() {
   });
 }
 
+/** A stacked bar reaches from the value of the previous series to its own. */
+const STACKED = { y0: { values: ({ data }, at) => data[at - 1] }, y1: { values: ({ data }, at) => data[at] } };
+
+/** The step under the pointer. A bar ends at the time of its step, so the nearest time can be that of its left neighbour. */
+function stepAt({ data: [times] }, _series, nearest, ms) {
+  return times[nearest] < ms ? Math.min(nearest + 1, times.length - 1) : nearest;
+}
+
 function options({ axis, format, series }) {
   const style = {
     stroke: color('quiet'),
@@ -86,20 +99,19 @@ function options({ axis, format, series }) {
     grid: { stroke: color('line'), width: 1 },
     ticks: { show: false },
   };
-  const bars = window.uPlot.paths.bars({ size: [0.85], align: -1 });
-  const toSeries = ({ label, tone }) => ({
+  const toSeries = ({ label, tone, isStacked }) => ({
     label,
-    paths: bars,
+    paths: window.uPlot.paths.bars({ size: [0.85], align: -1, disp: isStacked ? STACKED : null }),
     width: 0,
     fill: color(tone),
     points: { show: false },
-    value: (_, value) => (value === null ? '' : format(value)),
+    value: ({ data }, top, at, step) => (top === null ? '' : format(isStacked ? top - data[at - 1][step] : top)),
   });
   return {
     width: 0,
     height: HEIGHT,
     padding: [8, 14, 0, 0],
-    cursor: { y: false, drag: { x: false }, points: { show: false } },
+    cursor: { y: false, drag: { x: false }, points: { show: false }, dataIdx: stepAt },
     legend: { markers: { width: 0, fill: (_, at) => `var(--${series[at - 1]?.tone})` } },
     scales: {
       x: { time: false, range: (_, __, last) => [last - RANGES_MS[state.range], last ?? 0] },
