@@ -49,23 +49,31 @@ async function end(ending, call) {
   }
 }
 
+/** Scrolls to the end of the form, where the error does not cover the fields. */
+function showError(ending, error) {
+  Object.assign(ending, { error });
+  renderEnding();
+  byId('end').scrollTop = byId('end').scrollHeight;
+}
+
 /** A request cannot be taken back, so its result is shown even if the user has left the form. */
 export async function submitEnding() {
   const { ending, key } = state;
   const call = endingCall();
   if (ending.isSending) return;
-  ending.error = call.body.reason ? null : { text: 'Enter a reason.' };
-  ending.isSending = !ending.error;
+  if (!call.body.reason) return showError(ending, { text: 'Enter a reason.' });
+  Object.assign(ending, { error: null, isSending: true });
   render();
-  if (ending.error) return;
   const outcome = await end(ending, call);
   ending.isSending = false;
   if (state.ending === ending && outcome.tone !== 'good') {
-    ending.error = outcome;
+    showError(ending, outcome);
   } else if (state.key === key) {
     if (state.ending === ending) {
       byId('end').close();
       byId('detail').focus();
+      // The result appears at the top of the page, which can be far above the button.
+      window.scrollTo(0, 0);
     }
     state.outcome = outcome;
     announce(outcome.text);

@@ -161,6 +161,15 @@ impl Browser {
         self.value(overflows).await.as_bool().unwrap()
     }
 
+    /// Whether the top and the bottom of an element are on the screen, and neither cut off nor covered.
+    pub(super) async fn is_in_view(&self, selector: &str) -> bool {
+        let is_in_view = "element => {
+            const { left, width, top, bottom } = element.getBoundingClientRect();
+            return [top + 1, bottom - 1].every(y => element.contains(document.elementFromPoint(left + width / 2, y)));
+        }";
+        self.value(&format!("({is_in_view})(document.querySelector({}))", json!(selector))).await == true
+    }
+
     /// Fails on script errors and on violations of the content policy.
     pub(super) async fn assert_no_errors(&self) {
         let mut log = self.log().await;

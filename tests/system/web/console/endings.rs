@@ -72,6 +72,57 @@ async fn assert_a_retry_is_offered_only_until_the_hold_has_ended(page: &Browser,
     assert!(!page.text("dialog").await.contains("retry"));
 }
 
+#[tokio::test]
+async fn an_error_comes_into_view_with_the_buttons_on_a_phone() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    hold(&client, &attempt("billing/monthly-export", "billing-worker-7d9f8b6c5-x2x9k:4242")).await;
+    queue(&client, attempt("billing/monthly-export", "billing-worker-7d9f8b6c5-m4k2p:4242")).await;
+    page.set_size(375, 667).await;
+    page.visit(client.url()).await;
+    page.shows_lock("billing/monthly-export", &["End this hold"]).await;
+    page.value(LOSE_WRITES).await;
+
+    for (reason, error) in [(" ", "Enter a reason"), ("hung", "may have been applied")] {
+        page.press(ESCAPE).await;
+        page.activate(END_HOLD).await;
+        page.focus("#reason").await;
+        page.write(reason).await;
+        page.press(ENTER).await;
+        page.shows("#end-error", &[error]).await;
+        for selector in ["#reason", "#end-error", "#end-cancel", "#end-confirm"] {
+            assert!(page.is_in_view(selector).await, "{error}: {selector}");
+        }
+    }
+
+    // Both stay in view when the content above them moves, as it does for a new warning.
+    page.value("document.querySelector('dialog').scrollTo(0, 0)").await;
+    assert!(page.is_in_view("#end-error").await && page.is_in_view("#end-confirm").await);
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn the_result_of_a_form_comes_into_view_on_a_long_page() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    for n in 1..=9 {
+        hold(&client, &attempt("report", &format!("reader-{n}")).shared()).await;
+    }
+    page.set_size(375, 667).await;
+    page.visit(&format!("{}/ui#lock=report", client.url())).await;
+    page.activate(&format!("li:last-child {END_HOLD}")).await;
+    page.focus("#reason").await;
+    page.write("hung").await;
+    page.press(ENTER).await;
+    page.shows("#detail .banner", &["You ended the hold"]).await;
+    assert!(page.is_in_view("#detail .banner").await);
+    page.assert_no_errors().await;
+}
+
 async fn assert_newer_holds_are_not_counted(page: &Browser, client: &Client) {
     let seen = attempt("seen", "anonymous");
     hold(client, &seen).await;

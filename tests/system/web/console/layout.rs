@@ -1,7 +1,10 @@
 //! The layout holds up with long captions and on a small screen.
 
+use holdfast_tests::Cluster;
+use serde_json::json;
+
 use super::browser::Browser;
-use super::{attempt, hold, three_nodes};
+use super::{attempt, hold, queue, three_nodes};
 
 #[tokio::test]
 async fn charts_stay_aligned_and_the_outage_banner_stays_small_on_a_phone() {
@@ -41,5 +44,26 @@ async fn charts_stay_aligned_and_the_outage_banner_stays_small_on_a_phone() {
     }
     page.activate("#problems button").await;
     page.shows("#problems", &["no leader", "Holders", "What to do"]).await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
+async fn a_long_owner_does_not_break_the_names_of_its_locks_on_a_phone() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let page = Browser::open("about:blank").await;
+    let cluster = Cluster::start(1).await;
+    let client = cluster.client(1);
+    let owner = "billing-worker-7d9f8b6c5-x2x9k:4242";
+    for (lock, holder) in [("billing/monthly-export", owner), ("mail", owner), ("reports", "other")] {
+        hold(&client, &attempt(lock, holder)).await;
+    }
+    queue(&client, attempt("reports", owner)).await;
+    page.set_size(375, 667).await;
+    page.visit(&format!("{}/ui#owner={owner}", client.url())).await;
+    page.shows("#detail", &["2 holds and 1 wait"]).await;
+
+    let lines = "[...document.querySelectorAll('#detail .name a')].map(name => name.getClientRects().length)";
+    assert_eq!(page.value(lines).await, json!([1, 1, 1]));
+    assert!(!page.overflows().await);
     page.assert_no_errors().await;
 }
