@@ -210,3 +210,22 @@ async fn long_lists_keep_their_position_and_say_what_they_leave_out() {
     page.shows("#redis", &["Clients", "and 120 more"]).await;
     page.assert_no_errors().await;
 }
+
+#[tokio::test]
+async fn a_redis_prefix_has_a_link_only_if_the_api_can_select_it() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let cluster = Setup::nodes(1).with_redis().start().await;
+    let mut redis = cluster.node(1).redis().await;
+    // The API replaces each invalid byte with three bytes, which makes this prefix longer than a name may be.
+    let long = [b"long".as_slice(), &[0xff; 200], b":1"].concat();
+    for key in [b"bin\xff\x00:1", long.as_slice(), b"raw\xff:1"] {
+        assert_eq!(redis.call(&[b"SET", key, b"value"]).await, "OK");
+    }
+    let page = Browser::open(&format!("{}/ui#page=redis", cluster.client(1).url())).await;
+    page.shows("#redis", &["long\u{fffd}", "bin\u{fffd}U+0000:", "raw\u{fffd}:"]).await;
+    let links = "[aria-label='Keys by prefix'] td a";
+    assert_eq!(page.count(links).await, 1);
+    page.activate(links).await;
+    page.shows("#redis", &["Showing only keys that start with raw\u{fffd}:", "other keys"]).await;
+    page.assert_no_errors().await;
+}

@@ -151,6 +151,28 @@ async fn paused_events_are_not_shown_under_another_pattern() {
 }
 
 #[tokio::test]
+async fn the_events_page_follows_a_pattern_that_can_match_the_prefix() {
+    let Some(_) = test_support::require_program("chromedriver") else { return };
+    let (secured, page) = events_of_several_patterns().await;
+    // A prefix can equal the start of a pattern, or be longer or shorter.
+    for (prefix, lock) in [("b/", "b/1"), ("a/1", "a/1"), ("b", "b/1")] {
+        page.go(&format!("page=locks&prefix={prefix}")).await;
+        page.shows("#list", &[lock]).await;
+        page.activate("nav [href^='#page=events']").await;
+        page.shows("#events", &[&format!("acquired {lock}")]).await;
+        assert_eq!(page.count("#scopes button").await, 1, "{prefix}");
+    }
+
+    page.visit("about:blank").await;
+    page.visit(&format!("{}/ui#page=events&prefix=b/", secured.olga.url)).await;
+    sign_in(&page, "piet").await;
+    page.shows("#events", &["acquired b/1"]).await;
+    page.activate("[data-action=showAll]").await;
+    page.shows("#scopes", &["a/*", "b/*", "c/*"]).await;
+    page.assert_no_errors().await;
+}
+
+#[tokio::test]
 async fn a_new_cluster_offers_both_ways_to_sign_in_and_keeps_its_header_on_one_line() {
     let Some(_) = test_support::require_program("chromedriver") else { return };
     let secured = Secured::start(Setup::nodes(1), &[]).await;

@@ -1,16 +1,25 @@
 // The list of recent events.
 
 import { foreign, h, quiet, t } from '../dom.js';
-import { EVENTS_MAX, hasNoLeader, isEventOf, isLive, isNarrowed, now, shownSearch, state } from '../state.js';
+import {
+  EVENTS_MAX,
+  eventScopes,
+  hasNoLeader,
+  isEventOf,
+  isLive,
+  isNarrowed,
+  now,
+  shownSearch,
+  state,
+} from '../state.js';
 import { moment, number, span } from '../text.js';
 import { eventWords } from '../words.js';
 import { button, choice } from './controls.js';
 
 /** One stream follows one of the patterns that the caller may read. */
 export function scopesView() {
-  const { read } = state.permissions;
-  const scopes = read.map((pattern) => choice(foreign(pattern), 'scope', pattern, state.scope));
-  return !read.includes('*') && h('div.buttons', h('span.quiet', 'Events for'), scopes);
+  const scopes = eventScopes().map((pattern) => choice(foreign(pattern), 'scope', pattern, state.scope));
+  return !state.permissions.read.includes('*') && h('div.buttons', h('span.quiet', 'Events for'), scopes);
 }
 
 export const eventChoicesView = () => [
