@@ -159,7 +159,8 @@ async fn each_kind_of_lock_is_explained_in_its_own_words() {
 
     let run = attempt("daily", "a").once_ms(86_400_000);
     hold(&client, &run).await;
-    page.shows_lock("daily", &["once per period", "runs once per period"]).await;
+    page.shows_lock("daily", &["Holder", "held for", "runs once per period"]).await;
+    assert_eq!(page.text("#detail-title .tag").await, "once per period");
     queue(&client, attempt("daily", "b").once_ms(86_400_000)).await;
     page.shows("#detail", &["held for", "1. b", "standby"]).await;
     assert_explanations_end_with(&page, &client, "daily", ["b is next.", "1 waiter is ahead of you."]).await;
