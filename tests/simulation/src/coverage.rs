@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The situations that the mixed profile must reach.
-pub const ALL: [&str; 62] = [
+pub const ALL: [&str; 63] = [
     "a grant from the queue after a failover",
     "a retry answered from memory",
     "a snapshot installed under load",
@@ -60,6 +60,7 @@ pub const ALL: [&str; 62] = [
     "a completed run was cleared",
     "a scheduled job was completed in consecutive periods",
     "a scheduled job was skipped",
+    "a run of another schedule was cleared",
     "a node compared its lock table with a peer's",
     "a maximum hold cut a lease",
     "the cluster was upgraded",

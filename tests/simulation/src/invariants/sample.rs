@@ -7,6 +7,7 @@ use holdfast_core::{
 };
 
 use crate::executor::MS;
+use crate::history::{Action, CallRecord, CallResult};
 use crate::journal::{Entry, Journal};
 
 pub(super) fn key(number: u8) -> AttemptKey {
@@ -115,6 +116,25 @@ pub(super) fn acquired(number: u8, fence: u64, from_queue: bool) -> Event {
 
 pub(super) fn ended(number: u8, fence: u64, cause: Cause) -> Event {
     event(number, EventKind::Ended { fence: Fence(fence), cause, held_ms: 0 })
+}
+
+/// An acquire that is sent at this time, and returns immediately.
+pub(super) fn call(number: u8, at_ms: u64, result: CallResult) -> CallRecord {
+    CallRecord {
+        client: 1,
+        node: 1,
+        lock: 0,
+        attempt: key(number),
+        owner: Owner::default(),
+        session: None,
+        share: Share::Exclusive,
+        action: Action::Acquire { wait_ms: 0 },
+        ttl_ms: 1_000,
+        options: HoldOptions::default(),
+        invoked: at_ms * MS,
+        returned: at_ms * MS,
+        result,
+    }
 }
 
 /// An operation and its outcome.
