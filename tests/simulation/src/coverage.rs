@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// The situations that the mixed profile must reach.
-pub const ALL: [&str; 63] = [
+pub const ALL: [&str; 64] = [
     "a grant from the queue after a failover",
     "a retry answered from memory",
     "a snapshot installed under load",
@@ -63,6 +63,7 @@ pub const ALL: [&str; 63] = [
     "a run of another schedule was cleared",
     "a node compared its lock table with a peer's",
     "a maximum hold cut a lease",
+    "a lease outlasted its TTL while nothing was committed",
     "the cluster was upgraded",
     "a hold from before the upgrade got slots",
     "a grant filled a gap between slots",

@@ -92,6 +92,11 @@ pub(crate) enum Fault {
         double_percent: u64,
         delay_micros_max: u64,
     },
+    /// The followers respond to heartbeats, but get no new entries.
+    LoseEntries {
+        ms: u64,
+    },
+    DeliverEntries,
     /// With `power`, disks lose what they had not synced.
     Crash {
         who: Target,
@@ -207,6 +212,11 @@ impl World {
                     links.delay_micros_max = delay_micros_max;
                 });
             }
+            Fault::LoseEntries { ms } => {
+                self.network.with(|links| links.loses_entries = true);
+                self.later(ms, Fault::DeliverEntries);
+            }
+            Fault::DeliverEntries => self.network.with(|links| links.loses_entries = false),
             Fault::Crash { who, power, back_ms } => {
                 for node in self.resolve(&who, there) {
                     if self.crash(node, power) {
@@ -245,6 +255,7 @@ impl World {
                 executor::set_rate(FIRST_CLIENT + client, parts_per_million);
             }
             Fault::Disk { who, how, ms } => {
+                self.journal.lock().disk_faults.push((executor::now(), executor::now() + ms * MS));
                 for node in self.resolve(&who, there) {
                     self.condition(node).set(how, true);
                     self.later(ms, Fault::HealDisk { who: Target::Node(node), how });
@@ -279,6 +290,7 @@ impl World {
         self.triggers.disarm_all();
         self.network.with(|links| {
             links.cut.clear();
+            links.loses_entries = false;
             links.loss_percent = 0;
             links.double_percent = 0;
             links.delay_micros_max = 1_500;

@@ -20,6 +20,7 @@ mod replicas_equal;
 mod sample;
 pub(super) mod shares;
 mod slots;
+mod stalled_commits;
 mod unix_time;
 
 use std::fmt;
@@ -79,6 +80,7 @@ pub(crate) fn check(
     violations.extend(grants::check(journal));
     violations.extend(slots::check(journal, lines));
     violations.extend(expiry_bound::check(journal));
+    violations.extend(stalled_commits::check(journal, lines));
     violations.extend(forced::check(journal, lines));
     violations.extend(periods::check(journal, lines));
     violations.extend(gone_waiters::check(journal, probes));

@@ -52,6 +52,8 @@ pub(crate) struct Journal {
     reached: BTreeMap<NodeId, u64>,
     /// The intervals during which nodes were down.
     pub(crate) downs: Vec<(NodeId, Nanos, Nanos)>,
+    /// The intervals during which any node's disk was slow, stalled or full.
+    pub(crate) disk_faults: Vec<(Nanos, Nanos)>,
     /// The term and last index of each leader that a fault hit with uncommitted entries.
     pub(crate) in_flight: Vec<(u64, u64)>,
     pub(crate) usage: UsageCheck,

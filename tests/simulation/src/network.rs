@@ -27,6 +27,8 @@ pub(crate) struct Links {
     pub(crate) cut: BTreeSet<(u64, u64)>,
     /// The links, as (from, to), on which new connections fail. Connections that are already open keep working.
     pub(crate) no_new_connections: BTreeSet<(NodeId, NodeId)>,
+    /// Whether appends with entries are lost. Heartbeats still arrive, as at followers that are far behind.
+    pub(crate) loses_entries: bool,
     /// The percentage of messages that are lost.
     pub(crate) loss_percent: u64,
     /// The percentage of requests that arrive twice.
@@ -370,7 +372,8 @@ impl Transport for SimTransport {
             });
         }
         let (tell, told) = tokio::sync::oneshot::channel();
-        let at = network.post(from, to, lane, body.len());
+        let is_lost = has_entries(kind, &body) && network.with(|links| links.loses_entries);
+        let at = network.post(from, to, lane, body.len()).filter(|_| !is_lost);
         let sent = match kind {
             CallKind::Claim => Some(TriggerPoint::ClaimSent),
             CallKind::Propose => Some(TriggerPoint::ForwardSent),

@@ -184,6 +184,9 @@ impl Plan {
         if matches!(profile, Profile::Mixed | Profile::Storage) {
             draw_slow_follower(seed, nodes, faults_ms, &mut steps);
         }
+        if matches!(profile, Profile::Mixed | Profile::Network) {
+            draw_stalled_commits(seed, nodes, faults_ms, &mut steps);
+        }
         Self {
             seed,
             profile,
@@ -254,6 +257,16 @@ fn draw_slow_follower(seed: u64, nodes: u64, faults_ms: u64, steps: &mut Vec<Ste
     let mut draw = Draw { rng, nodes, clients: 0 };
     if draw.one_in(5) {
         let fault = Fault::Disk { who: Target::AFollower, how: DiskFault::Crawling, ms: faults_ms / 2 };
+        steps.push(Step { number: steps.len(), at_ms: draw.below(faults_ms / 2), fault });
+    }
+}
+
+/// Adds a quorum that cannot commit to every sixth run. Its own random stream keeps the other steps unchanged.
+fn draw_stalled_commits(seed: u64, nodes: u64, faults_ms: u64, steps: &mut Vec<Step>) {
+    let rng = SmallRng::seed_from_u64(seed ^ 0x0073_7461_6c6c);
+    let mut draw = Draw { rng, nodes, clients: 0 };
+    if draw.one_in(6) {
+        let fault = Fault::LoseEntries { ms: 2_000 + draw.below(5_000) };
         steps.push(Step { number: steps.len(), at_ms: draw.below(faults_ms / 2), fault });
     }
 }
