@@ -212,7 +212,20 @@ async fn a_follower_whose_disk_writes_200_kb_per_second_installs_a_snapshot() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_follower_that_freezes_during_a_snapshot_does_not_block_a_purge() {
+async fn a_transfer_restarts_soon_if_the_follower_vanishes_during_its_fsync() {
+    let nodes = cluster_with_snapshot_fsync(Duration::from_hours(1)).await;
+    advance(15_000).await;
+    // As behind a proxy, the connection stays open, so nothing fails the chunk that waits for the fsync.
+    nodes[2].port.is_cut_off.send_replace(true);
+    advance(2_000).await;
+    nodes[2].snapshot_fsync.send_replace(Duration::ZERO);
+    nodes[2].port.is_cut_off.send_replace(false);
+    advance(15_000).await;
+    assert!(nodes[2].replica.status().snapshot_bytes > 4_600_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_hangs_during_a_snapshot_does_not_block_a_purge() {
     let nodes = cluster_with_snapshot_fsync(Duration::from_hours(1)).await;
     advance(5_000).await;
     for _ in 0..8 {
