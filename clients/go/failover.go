@@ -71,7 +71,10 @@ func (r *retries) patience() time.Duration {
 // after moves to the next node and pauses. It returns an error if no further try makes sense.
 func (r *retries) after(ctx context.Context, index int64, f *failure) error {
 	c := r.client
-	r.failures[index] = fmt.Errorf("%s: %w", c.nodes[index].url, f.error)
+	// An earlier failure says more than a try that the deadline cut short.
+	if c.now() < r.until || r.failures[index] == nil {
+		r.failures[index] = fmt.Errorf("%s: %w", c.nodes[index].url, f.error)
+	}
 	r.mayHaveHappened = r.mayHaveHappened || !f.noEffect && !r.isRead
 	if errors.Is(f, errNoResponse) {
 		r.timeout = min(2*r.timeout, tryTimeoutMax) // The cluster may be slow.

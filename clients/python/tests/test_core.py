@@ -102,6 +102,16 @@ def test_an_endless_wait_ends_when_the_cluster_stays_away(command, healthy_for, 
     assert client.outputs == [{"event": "failed", "error": "unreachable"}]
 
 
+@pytest.mark.parametrize(("silent_from", "cause"), [(9, "n0: closed; n1: closed; n2: closed"), (2, "no response")])
+def test_only_a_try_that_got_its_full_time_replaces_the_cause_of_an_outage(silent_from, cause):
+    client = VirtualClient()
+    call = client.core.spawn(queries.get(client.core, "db"))
+    serve(client, silent_from, lambda _: CLOSE)
+    serve(client, 11, lambda _: None)
+    with pytest.raises(Unreachable, match=cause):
+        call.result()
+
+
 def test_a_wait_ends_in_time_although_the_node_never_ends_it():
     client = begin("acquire", wait_ms=20_000)
     serve(client, 21.1, lambda request: request.target == "/readyz" and agree(request))

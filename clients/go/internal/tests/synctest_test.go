@@ -151,3 +151,21 @@ func TestObserversReadsOutlastAnOutageAfterTheFirstResult(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyATryThatGotItsFullTimeReplacesTheCauseOfAnOutage(t *testing.T) {
+	for silentFrom, cause := range map[time.Duration]string{9 * time.Second: "refused", 2 * time.Second: "no response"} {
+		synctest.Test(t, func(t *testing.T) {
+			start := time.Now()
+			outage := roundTripper(func(request *http.Request) (*http.Response, error) {
+				if time.Since(start) >= silentFrom {
+					<-request.Context().Done()
+					return nil, request.Context().Err()
+				}
+				return nil, errors.New("refused")
+			})
+			clock := holdfast.WithClock(func() time.Duration { return time.Since(start) })
+			locks := connect(t, holdfast.WithEndpoints("n1:7101"), holdfast.WithTransport(outage), clock, holdfast.WithTimeout(10*time.Second))
+			contains(t, errorOf(locks.Get(t.Context(), "db")), cause)
+		})
+	}
+}

@@ -111,7 +111,7 @@ export class Cluster {
         }
         if (open.has(newest)) {
           silentTries++;
-          retries.note(newest.node, new Failure("no response in time"), call.purpose, newest.sent);
+          retries.note(newest.node, retries.silenceOf(newest), call.purpose, newest.sent);
         }
         if (open.size === 0) await wait(this.clock, { until, signal });
         retries.throwIfOver();
@@ -191,6 +191,13 @@ export class Retries {
   /** Shortens a duration, so that several more tries fit into the remaining time. */
   share(spanMs: number): number {
     return Math.min(spanMs, Math.max((this.until - this.#cluster.clock()) / 4, PAUSE_MIN_MS));
+  }
+
+  /** The failure to note for a silent try. The node's earlier one says more than a try that the deadline cut short. */
+  silenceOf({ node, sent }: Try<unknown>): Failure {
+    const earlier = this.#failures.get(node);
+    const wasCutShort = this.#cluster.clock() - sent < TRY_MS;
+    return new Failure(wasCutShort && earlier?.kind === "temporary" ? earlier.message : "no response in time");
   }
 
   note(node: number, failure: Failure, purpose: Purpose = "other", tryBegan = this.#since): void {

@@ -191,7 +191,9 @@ class Retries:
     def after(self, node: int, failure: Failure) -> Operation[None]:
         """Moves to the next endpoint and pauses. Raises `Unreachable` if no further try makes sense."""
         core, endpoints = self._core, self._core.config.endpoints
-        self._failures[node] = failure
+        # An earlier failure says more than a try that the deadline cut short.
+        if core.now < self.until or node not in self._failures:
+            self._failures[node] = failure
         core.on_failure(f"a request to {endpoints[node]} failed: {failure}")
         self._may_have_happened |= failure.may_have_happened
         if isinstance(failure, LookupPending):  # Slow DNS is no reason to wait longer for a silent node.

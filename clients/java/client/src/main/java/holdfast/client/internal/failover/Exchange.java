@@ -85,6 +85,10 @@ public final class Exchange implements Runnable {
         return lane;
     }
 
+    long sent() {
+        return sent;
+    }
+
     long beganNanos() {
         return beganNanos;
     }

@@ -16,11 +16,12 @@ public final class Retries {
 
     static final long PAUSE_MIN_MS = 20;
     private static final long PAUSE_MAX_MS = 500;
+    private static final long FIRST_TRY_MS = 1000;
 
     private final Cluster cluster;
     private final Map<Node, Failure> failures = new LinkedHashMap<>();
     private final long beganNanos = System.nanoTime();
-    private long tryTimeoutMs = 1000;
+    private long tryTimeoutMs = FIRST_TRY_MS;
     private long pauseMs = PAUSE_MIN_MS;
     private boolean mayHaveHappened;
     private boolean isRateLimited;
@@ -31,7 +32,13 @@ public final class Retries {
 
     /** Records the failure, and moves the client to the next node. */
     public synchronized void failed(Node node, Exchange exchange, Failure failure) {
-        failures.put(node, failure);
+        // An earlier failure says more than a try that the deadline cut short. A kept certificate could end the call.
+        Failure earlier = failures.get(node);
+        boolean wasCutShort =
+                failure.cause() == Cause.TIMEOUT && cluster.scheduler().now() - exchange.sent() < FIRST_TRY_MS;
+        if (!wasCutShort || earlier == null || earlier.cause() == Cause.CERTIFICATE) {
+            failures.put(node, failure);
+        }
         mayHaveHappened |= failure.mayHaveHappened();
         isRateLimited = failure.retryAfterMs() > 0;
         if (failure.cause() == Cause.TIMEOUT) {
