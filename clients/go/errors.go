@@ -162,7 +162,7 @@ func (e *RefusedError) Is(target error) bool {
 // UnreachableError means that no endpoint returned a usable response in time.
 type UnreachableError struct {
 	MayHaveHappened bool    // Whether the call may have taken effect.
-	Failures        []error // The last failure of each endpoint that was tried.
+	Failures        []error // One failure for each endpoint that was tried.
 }
 
 func (e *UnreachableError) Error() string {

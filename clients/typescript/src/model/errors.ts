@@ -52,7 +52,7 @@ export class AccessDeniedError extends RefusedError {}
 /** The lock name is outside the prefixes that this cluster owns. Use the cluster that owns it. */
 export class WrongClusterError extends RefusedError {}
 
-/** No endpoint returned a usable response in time. The message includes each endpoint's last failure. */
+/** No endpoint returned a usable response in time. The message says why each endpoint failed. */
 export class UnreachableError extends HoldfastError {}
 
 const LOSSES = {

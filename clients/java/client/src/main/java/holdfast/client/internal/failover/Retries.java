@@ -32,7 +32,8 @@ public final class Retries {
 
     /** Records the failure, and moves the client to the next node. */
     public synchronized void failed(Node node, Exchange exchange, Failure failure) {
-        // An earlier failure says more than a try that the deadline cut short. A kept certificate could end the call.
+        // An earlier failure says more than a try that the deadline cut short.
+        // A certificate error is still replaced, because the call ends once every node has one.
         Failure earlier = failures.get(node);
         boolean wasCutShort =
                 failure.cause() == Cause.TIMEOUT && cluster.scheduler().now() - exchange.sent() < FIRST_TRY_MS;
